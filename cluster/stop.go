@@ -64,7 +64,10 @@ func (n *Node) hasReplacement() bool {
 			standby = true
 		}
 	}
-	return votes && (standby || (voters > 2 && voters%2 == 0)) // with an even number, one has just been promoted
+	if !votes || (voters < 3 && view.Node(n.id).WhyNoVote() == "") {
+		return false
+	}
+	return standby || voters%2 == 0 // with an even number, one has just been promoted
 }
 
 // handOver transfers leadership to another server, if there is one.

@@ -149,6 +149,9 @@ func (l *Loop) Lead(ctx context.Context, term *consensus.Term) {
 	t.leader = t.newLeader()
 	t.examiner = t.newExaminer(&l.guessed)
 	t.votes = t.newVoters()
+	if term.HadOneVoter() {
+		t.votes.ReturnToOne()
+	}
 	t.lineage = t.Consensus.View().Lineage
 	t.Logger.Info("became leader", "term", term.Number, "after", time.Since(term.Elected),
 		"scorer", l.namer.Name(t.Registry))

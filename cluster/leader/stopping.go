@@ -2,10 +2,7 @@ package leader
 
 import (
 	"context"
-	"slices"
 	"time"
-
-	"github.com/hashicorp/raft"
 
 	"github.com/holdfast-cluster/holdfast/cluster/rpc"
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
@@ -19,10 +16,13 @@ const (
 	// standbyWait is how long the leader waits for a standby to be fit. A new leader must first probe it.
 	standbyWait       = time.Second
 	standbyCheckEvery = 20 * time.Millisecond
+	// leadAtLeast gives the other voters time to tell a new leader that they stop, too. Without it, voters that
+	// stop together would pass leadership around, and none would hand over its vote.
+	leadAtLeast = 100 * time.Millisecond
 )
 
 // AnswerStopping gives the vote of a node that stops to a standby (docs/internals/rules.md#s16). It returns once the
-// node has no vote, or no standby can take it. For the leader itself, it only transfers leadership and returns a
+// node has no vote, or no standby may take it. For the leader itself, it only transfers leadership and returns a
 // [*rpc.NotLeaderError]: the next leader must be asked.
 func (l *Loop) AnswerStopping(ctx context.Context, _ transport.Identity, req rpc.LeaveRequest) (struct{}, error) {
 	t := l.current.Load()
@@ -31,20 +31,25 @@ func (l *Loop) AnswerStopping(ctx context.Context, _ transport.Identity, req rpc
 	}
 	ctx, cancel := context.WithTimeout(ctx, StoppingTimeout)
 	defer cancel()
-	isIt := func(s raft.Server) bool { return string(s.ID) == req.Instance }
+	if req.Instance == t.Consensus.Instance() {
+		wait.Sleep(ctx, leadAtLeast-time.Since(t.term.Elected))
+	}
 	for progress := t.Elapsed(); t.Elapsed()-progress < standbyWait; {
 		if err := t.term.Lock(ctx); err != nil {
 			return struct{}{}, err
 		}
 		t.votes.Stops(req.Incarnation, t.clock.read())
-		votes := slices.ContainsFunc(t.voters(), isIt)
-		changed := votes && t.nextChange(ctx)
+		changes, again := t.votes.HandOver(t.Consensus.View(), t.servers(), req.Instance, t.clock.read())
+		changed := len(changes) > 0
+		for _, change := range changes {
+			changed = changed && t.tryChange(ctx, change)
+		}
 		t.term.Unlock()
 		switch {
-		case !votes:
-			return struct{}{}, nil
 		case t.term.Deposed():
 			return struct{}{}, &rpc.NotLeaderError{}
+		case !again:
+			return struct{}{}, nil
 		case changed:
 			progress = t.Elapsed()
 		case !wait.Sleep(ctx, standbyCheckEvery):

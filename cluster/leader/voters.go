@@ -40,17 +40,18 @@ func (t *leadership) keepVoters(ctx context.Context) {
 
 // nextChange makes the next change, if one is due, and reports whether it did. The caller must hold the term's lock.
 func (t *leadership) nextChange(ctx context.Context) bool {
-	k := t.votes
-	change, ok := k.Next(t.Consensus.View(), t.servers(), t.clock.read())
-	if !ok {
-		return false
-	}
+	change, ok := t.votes.Next(t.Consensus.View(), t.servers(), t.clock.read())
+	return ok && t.tryChange(ctx, change)
+}
+
+// tryChange makes and logs a change, and reports whether it has succeeded.
+func (t *leadership) tryChange(ctx context.Context, change voters.Change) bool {
 	t.Logger.Info("changing the raft configuration", "action", change.Action, "instance", change.ID, "reason", change.Reason)
 	if err := t.makeChange(ctx, change); err != nil {
 		if ctx.Err() == nil {
 			t.Logger.Warn("a change of the raft configuration failed", "action", change.Action, "instance", change.ID, "error", err)
 		}
-		k.Failed(change, t.clock.read())
+		t.votes.Failed(change, t.clock.read())
 		return false
 	}
 	return true

@@ -43,16 +43,15 @@ func (p *plan) unfit() (found Server, ok bool) {
 }
 
 // handOverLead takes leadership from an unfit leader.
+//
+// The leader leaves its demotion to the successor. Suppose that n1 demotes itself, and stops before n2, the only
+// other voter, has that entry. Then n1 has the longer log but does not stand for election, and n2 needs its vote.
 func (p *plan) handOverLead() (Change, bool) {
 	to, ok := p.successor()
 	if p.leader.Unfit == "" || !ok || to.Unfit != "" {
 		return Change{}, false
 	}
 	reason := fmt.Sprintf("%s takes over from leader %s: %s", to.ID, p.leader.ID, p.leader.Unfit)
-	if p.voters == 2 && p.target == 1 {
-		// The next leader could not tell that there was one voter before, and would keep both.
-		return Change{Demote, p.leader.ID, reason}, true
-	}
 	return Change{Transfer, to.ID, reason}, true
 }
 

@@ -28,9 +28,6 @@ func apply(in *Input, c Change) {
 		s.Voter = true
 	case Demote:
 		s.Voter = false
-		if s.ID == in.Leader { // the other voter is elected
-			in.Leader = in.Servers[slices.IndexFunc(in.Servers, func(s Server) bool { return s.Voter })].ID
-		}
 	case Remove:
 		in.Servers = slices.Delete(in.Servers, i, i+1)
 	case Transfer:
@@ -191,8 +188,7 @@ func TestEveryChangeIsSafe(t *testing.T) {
 				t.Fatalf("%+v without a majority in %+v", c, in)
 			}
 			before := in.Servers[slices.IndexFunc(in.Servers, func(s Server) bool { return s.ID == c.ID })]
-			lastButOne := c.Action == Demote && before.Unfit != "" && voters == 2 && healthy == 2
-			if c.ID == in.Leader && !lastButOne || c.Reason == "" {
+			if c.ID == in.Leader || c.Reason == "" {
 				t.Fatalf("%+v in %+v", c, in)
 			}
 			if c.Action == Promote && (before.Unfit != "" || before.Away) || c.Action == Transfer && (before.Slow || before.Away) {

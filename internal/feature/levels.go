@@ -61,5 +61,7 @@ const (
 
 	GiveWay = 15 // a copy that is kept after a crash gives way to a move that has no other target
 
+	OnlyVote = 15 // the successor of the only voter demotes it; the log is unchanged
+
 	Latest = 15 // the highest level in this table
 )

@@ -6,6 +6,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/cluster/voters"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/internal/reconcile"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -14,7 +15,6 @@ import (
 const (
 	stabilization = 10 * time.Second // how long a voter is dead before it is replaced (docs/internals/rules.md#s16)
 	passOverFor   = 10 * time.Second // after a server has failed to take a vote or leadership
-	stopsWithin   = 20 * time.Second // a voter that has said that it stops
 )
 
 // Server is a member of the raft configuration.
@@ -51,8 +51,31 @@ func NewVoters(leader string, founders int, probes *reconcile.Probes) *Voters {
 	}
 }
 
+// ReturnToOne records that the two voters with which the term begins were one before. The last leader was handing
+// over the only vote, and this leader must complete that. Two voters that were three before both keep their votes.
+func (k *Voters) ReturnToOne() { k.floor = 1 }
+
 // Next returns the next change, if one is due.
 func (k *Voters) Next(view *fsm.View, servers []Server, now placement.Time) (voters.Change, bool) {
+	return plan(view, k.planInput(view, servers, now))
+}
+
+// plan is [voters.Plan], except that the only voter demotes itself if its successor runs an older build. Such a
+// successor would keep both voters.
+func plan(view *fsm.View, input voters.Input) (voters.Change, bool) {
+	change, ok := voters.Plan(input)
+	if change.Action != voters.Transfer || countVoters(input.Servers) != 2 || voters.Target(input) != 1 {
+		return change, ok
+	}
+	if to := nodesByInstance(view)[change.ID]; to != nil && to.FeatureLevel < feature.OnlyVote {
+		change.Action = voters.Demote
+		change.ID = input.Leader
+	}
+	return change, ok
+}
+
+// planInput completes Input with the floor, and with the servers that have just failed to take a vote.
+func (k *Voters) planInput(view *fsm.View, servers []Server, now placement.Time) voters.Input {
 	input := k.Input(view, servers, now)
 	k.floor = minVoters(k.floor, input.Servers)
 	if k.floor == 1 && k.founders >= 3 && hasLostServers(view, input.Servers) {
@@ -62,23 +85,11 @@ func (k *Voters) Next(view *fsm.View, servers []Server, now placement.Time) (vot
 		k.floor = 1 // the operator asks for what the cluster began with
 	}
 	input.Floor = k.floor
-	hurry := slices.ContainsFunc(input.Servers, func(s voters.Server) bool { return s.Voter && s.Unfit == stops })
 	for i := range input.Servers {
 		s := &input.Servers[i]
-		if hurry { // a standby that has just started is better than a voter that is about to be gone
-			s.StableFor = max(s.StableFor, stabilization)
-		}
 		s.CaughtUp = s.CaughtUp && now >= k.passedOver[s.ID]
 	}
-	return voters.Plan(input)
-}
-
-// stops is why the process of a server that stops gets no vote.
-const stops = "it is stopping"
-
-// Stops records that a process is about to end, so that it hands over its vote if a standby can take it.
-func (k *Voters) Stops(process placement.Incarnation, now placement.Time) {
-	k.stopping[process] = now.Add(stopsWithin)
+	return input
 }
 
 // Failed records that a change has failed, so that its server does not block other changes.
@@ -118,10 +129,7 @@ func (k *Voters) Input(view *fsm.View, servers []Server, now placement.Time) vot
 func (k *Voters) assess(e *voters.Server, n *placement.Node, now placement.Time) {
 	e.Zone = n.Zone
 	e.Unfit = n.WhyNoVote()
-	e.Away = n.Absent()
-	if now < k.stopping[n.Incarnation] && !e.Away { // a voter in maintenance keeps its vote
-		e.Unfit = stops
-	}
+	e.Away = n.Absent() || now < k.stopping[n.Incarnation]
 	e.Slow = n.Slow()
 	e.LastResort = n.Eligibility == placement.Draining || n.Eligibility == placement.NodeQuarantined
 	if n.State == placement.NodeLeft {
@@ -167,16 +175,20 @@ func (k *Voters) removalReason(instance string, votes bool, now placement.Time, 
 // (docs/internals/rules.md#s16): three, unless it has only one. Two are on the way from one of these numbers,
 // so the last result of this term stays; last is 0 if there is none.
 func minVoters(last int, servers []voters.Server) int {
-	count := 0
+	count := countVoters(servers)
+	if count == 1 || count == 2 && last == 1 {
+		return 1
+	}
+	return 3
+}
+
+func countVoters(servers []voters.Server) (count int) {
 	for _, s := range servers {
 		if s.Voter {
 			count++
 		}
 	}
-	if count == 1 || count == 2 && last == 1 {
-		return 1
-	}
-	return 3
+	return count
 }
 
 // hasLostServers reports whether the state lists a node that may vote and is missing from the raft

@@ -1,0 +1,75 @@
+package verdict
+
+import (
+	"slices"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/cluster/voters"
+	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// stopsWithin is how long a process may still run after it has said that it stops.
+const stopsWithin = 20 * time.Second
+
+// Stops records that a process is about to end, so that it gets neither a vote nor leadership.
+func (k *Voters) Stops(process placement.Incarnation, now placement.Time) {
+	k.stopping[process] = now.Add(stopsWithin)
+}
+
+// HandOver returns the next changes that take the vote from an instance that stops. No other change may come between
+// them. If there are none, wait reports whether there might be some in a moment.
+//
+// Most stops are restarts, and nothing brings a vote back afterwards. So a hand-over must leave the cluster as safe
+// as it was. The only voter keeps its vote, because the operator relies on that machine. With voters in the zones
+// a, a and b, no vote goes from a to b, because the loss of b would then stop the cluster.
+func (k *Voters) HandOver(
+	view *fsm.View, servers []Server, instance string, now placement.Time,
+) (changes []voters.Change, wait bool) {
+	input := k.planInput(view, servers, now)
+	node := nodesByInstance(view)[instance]
+	at := slices.Index(servers, Server{Instance: instance, Votes: true})
+	if at < 0 || node == nil || node.Absent() { // a voter in maintenance keeps its vote
+		return nil, false
+	}
+	count := 0
+	byZone := map[string]int{}
+	for i, s := range input.Servers {
+		// A standby that has just started is better than a voter that is about to be gone.
+		input.Servers[i].StableFor = max(s.StableFor, stabilization)
+		if s.Voter {
+			count++
+			byZone[s.Zone]++
+		}
+	}
+	if node.WhyNoVote() != "" { // it is losing its vote anyway, and must not end before that
+		if change, ok := plan(view, input); ok {
+			changes = append(changes, change)
+		}
+		return changes, true
+	}
+	if count < 3 {
+		return nil, false
+	}
+
+	const reason = "it is stopping"
+	input.Servers[at].Unfit = reason
+	leads := instance == k.leader
+	for i, s := range input.Servers {
+		switch {
+		case s.Voter:
+		case s.Zone != node.Zone && byZone[s.Zone] == count/2: // one more vote would give its zone the majority
+			input.Servers[i].Away = true
+		default:
+			wait = true
+		}
+	}
+	change, _ := voters.Plan(input)
+	switch {
+	case change.Action == voters.Transfer:
+		changes = []voters.Change{change}
+	case change.Action == voters.Promote && !leads && count%2 == 1:
+		changes = []voters.Change{change, {Action: voters.Demote, ID: instance, Reason: reason}}
+	}
+	return changes, wait || count%2 == 0 // with an even number of voters, another change is under way
+}

@@ -1,0 +1,138 @@
+package testcluster_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/agent"
+	"github.com/holdfast-cluster/holdfast/internal/feature"
+	"github.com/holdfast-cluster/holdfast/testcluster"
+)
+
+// restartTogether tells nodes to stop, one gap apart, and starts them again when all have ended.
+func restartTogether(c *testcluster.Cluster, gap time.Duration, nodes ...int) {
+	var stops sync.WaitGroup
+	for _, i := range nodes {
+		stops.Go(func() { c.Stop(i) })
+		c.Advance(gap)
+	}
+	stops.Wait()
+	for _, i := range nodes {
+		c.Restart(i)
+	}
+}
+
+// S16: the only voter and its standby stop within a few round trips, and then have a leader and one voter again.
+// If the voter is drained, the second stop hits each step of the hand-over. Otherwise the vote does not move.
+func TestVoterAndStandbyStopTogether(t *testing.T) {
+	t.Parallel()
+	for _, drained := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			c := testcluster.Start(t, testcluster.Options{Nodes: 2})
+			c.Delay(1, 2, time.Millisecond)
+			for gap := time.Millisecond / 2; gap < 24*time.Millisecond; gap += time.Millisecond {
+				c.Advance(3 * time.Second)
+				voter := c.WaitLeader()
+				if drained {
+					drainEmpty(t, c, voter)
+				}
+				restartTogether(c, gap, voter, 3-voter)
+				c.WaitFor("one voter", time.Minute, func() bool { return len(voting(c)) == 1 })
+				if !drained {
+					wantVoting(t, c, 1)
+				} else if _, err := c.Client().Uncordon(t.Context(), string(c.ID(voter)), "test"); err != nil {
+					t.Fatal(err)
+				}
+			}
+		})
+	}
+}
+
+// S16: the only voter is drained, and stopped at once. Its standby goes on alone, also if that has an older level.
+func TestDrainedOnlyVoterStops(t *testing.T) {
+	t.Parallel()
+	for _, level := range []int{0, feature.OnlyVote - 1} {
+		synctest.Test(t, func(t *testing.T) {
+			limit := func(_ int, cfg *agent.Config) { cfg.FeatureLevelMax = level }
+			c := testcluster.Start(t, testcluster.Options{Nodes: 2, Config: limit})
+			drainEmpty(t, c, 1)
+			c.Stop(1)
+			wantVoting(t, c, 2)
+		})
+	}
+}
+
+// S16: two voters that are left of three look like a hand-over of the only vote if one is drained, but keep their votes.
+func TestTwoOfThreeVotersKeepVotes(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := testcluster.Start(t, testcluster.Options{Nodes: 3})
+		drainEmpty(t, c, 3)
+		if code := removeVia(t, c, 1, 3); code != "" {
+			t.Fatalf("removal: %s", code)
+		}
+		wantRemoved(t, c, 3)
+		old := c.WaitLeader()
+		drainEmpty(t, c, old)
+		c.Advance(15 * time.Second)
+		if c.WaitLeader() == old {
+			t.Error("the drained node still leads")
+		}
+		wantVoting(t, c, 1, 2)
+	})
+}
+
+// S16: a voter that stops hands its vote to the standby, the last node, unless that gives a zone the majority.
+func TestRestartKeepsZonesOfVoters(t *testing.T) {
+	t.Parallel()
+	for _, tc := range []struct {
+		zones string
+		stops int
+		moves bool
+	}{
+		{"a b a b", 1, false},
+		{"a b a b", 2, true},
+		{"a b c a", 1, true},
+		{"a b c a", 2, false},
+		{"a b c d", 2, true},
+		{"a b c a b c", 1, true},
+		{"a b c a b a", 2, false},
+	} {
+		t.Run(fmt.Sprint(tc.zones, "/", tc.stops), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				zones := strings.Fields(tc.zones)
+				c := testcluster.Start(t, testcluster.Options{Nodes: len(zones), Zones: zones})
+				c.Advance(15 * time.Second)
+				want := voting(c)
+				if tc.moves {
+					want = append(slices.Delete(want, tc.stops-1, tc.stops), len(zones))
+				}
+				c.Stop(tc.stops)
+				wantVoting(t, c, want...)
+				c.Restart(tc.stops)
+				c.Advance(15 * time.Second)
+				wantVoting(t, c, want...)
+			})
+		})
+	}
+}
+
+// S16: all voters are told to stop at once, and the standbys take their votes.
+func TestAllVotersStopTogether(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := testcluster.Start(t, testcluster.Options{Nodes: 3})
+		if _, err := c.Client().PatchConfig(t.Context(), map[string]any{"max_voters": 3}); err != nil {
+			t.Fatal(err)
+		}
+		standbys := []int{c.Add(), c.Add(), c.Add()}
+		c.Advance(15 * time.Second)
+		restartTogether(c, time.Millisecond, 1, 2, 3)
+		wantVoting(t, c, standbys...)
+	})
+}

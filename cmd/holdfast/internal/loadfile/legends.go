@@ -1,6 +1,7 @@
 package loadfile
 
 import (
+	"cmp"
 	"regexp"
 	"slices"
 	"strings"
@@ -38,14 +39,14 @@ var labelPair = regexp.MustCompile(`(\w+)["']?\s*[=:]\s*["']?([^\s"',;{}()]+)`)
 // idIn returns the chain that a legend names, or else the legend. It also finds an id in the wrong letter case,
 // so that the file is refused instead of being matched by order.
 func (k *ids) idIn(legend string) string {
-	isUnknown := func(word string) bool { return k.folded[strings.ToLower(word)] == "" }
-	if !isUnknown(legend) {
+	if !k.isUnknown(legend) {
 		return legend
 	}
 	id, best := legend, chainlist.NoMatch
 	for _, pair := range labelPair.FindAllStringSubmatch(legend, -1) {
 		match := chainlist.MatchOf(pair[1])
-		if match > best && (match >= chainlist.Sure || !isUnknown(pair[2])) {
+		winsTie := match == best && match >= chainlist.Sure && k.isUnknown(id) // as shard does over tenant
+		if (match > best || winsTie) && (match >= chainlist.Sure || !k.isUnknown(pair[2])) {
 			id = pair[2]
 			best = match
 		}
@@ -53,12 +54,66 @@ func (k *ids) idIn(legend string) string {
 	if best != chainlist.NoMatch {
 		return id
 	}
-	// Otherwise, exactly one word must be a chain, as in "c1 requests", app.c1.load or load_c1. Ids may contain
-	// the later separators, so those come last.
+	return k.wordIn(legend)
+}
+
+// isUnknown reports whether a word is no id in any letter case.
+func (k *ids) isUnknown(word string) bool { return k.folded[strings.ToLower(word)] == "" }
+
+// idsIn returns the chain that each legend of a file names. If the best labels name no chain, or one chain twice,
+// another label or word may name them all. Legends without any id stay whole: they are matched by order, and
+// may differ in any label.
+func (k *ids) idsIn(legends []cell) []string {
+	var whole, best, words, labels []string
+	values := map[string][]string{} // by label
+	for _, c := range legends {
+		whole = append(whole, c.Text)
+		best = append(best, k.idIn(c.Text))
+	}
+	hasID := slices.ContainsFunc(best, func(id string) bool { return !k.isUnknown(id) })
+	if hasID && areDistinct(best) {
+		return best
+	}
+	for i, legend := range whole {
+		words = append(words, k.wordIn(legend))
+		for _, pair := range labelPair.FindAllStringSubmatch(legend, -1) {
+			if label := pair[1]; len(values[label]) == i && chainlist.MatchOf(label) != chainlist.NoMatch {
+				values[label] = append(values[label], pair[2])
+				if i == len(whole)-1 { // every legend has it
+					labels = append(labels, label)
+				}
+			}
+		}
+	}
+	namesAll := func(names []string) bool { return !slices.ContainsFunc(names, k.isUnknown) && areDistinct(names) }
+	slices.SortStableFunc(labels, func(a, b string) int {
+		return cmp.Compare(chainlist.MatchOf(b), chainlist.MatchOf(a))
+	})
+	switch at := slices.IndexFunc(labels, func(label string) bool { return namesAll(values[label]) }); {
+	case at >= 0:
+		return values[labels[at]]
+	case namesAll(words):
+		return words
+	case hasID:
+		return best
+	}
+	return whole
+}
+
+func areDistinct(names []string) bool {
+	return len(slices.Compact(slices.Sorted(slices.Values(names)))) == len(names)
+}
+
+// wordIn returns the only word of a legend that is a chain, as in "c1 requests", app.c1.load or load_c1, or else
+// the legend.
+func (k *ids) wordIn(legend string) string {
+	// Ids may contain the later separators, so those come last.
 	const marks = " \t\"'{}()[],;=|"
 	for _, separators := range []string{marks, marks + ":/", marks + ":/.", marks + ":/._"} {
 		words := strings.FieldsFunc(legend, func(r rune) bool { return strings.ContainsRune(separators, r) })
-		words = slices.DeleteFunc(words, func(word string) bool { return isUnknown(word) || isNumber(cell{Text: word}) })
+		words = slices.DeleteFunc(words, func(word string) bool {
+			return k.isUnknown(word) || isNumber(cell{Text: word})
+		})
 		if len(slices.Compact(words)) == 1 {
 			return words[0]
 		}

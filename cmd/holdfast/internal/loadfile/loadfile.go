@@ -37,6 +37,10 @@ type table struct {
 	names  []cell // of the chains; nil if the file has none
 	stamps []cell // of the steps; nil if the file has none
 	loads  [][]cell
+
+	// sparse is nil unless the file has a row for each sample. Then loads has no cells for missing samples, which
+	// may be nearly all, and sparse has the index in a chain's loads, by chain and step.
+	sparse []map[int]int
 }
 
 // Read reads a file of loads for some or all of chains. every is the length of a step, or 0 if the
@@ -59,8 +63,8 @@ func Read(in io.Reader, chains []placement.ChainID, every time.Duration) (*Trace
 	if !slices.ContainsFunc(t.loads, func(row []cell) bool { return slices.ContainsFunc(row, hasLoad) }) {
 		return nil, errNoLoads
 	}
-	for i, c := range t.names {
-		t.names[i].Text = known.idIn(c.Text)
+	for i, id := range known.idsIn(t.names) {
+		t.names[i].Text = id
 	}
 	trace := &Trace{ByName: slices.ContainsFunc(t.names, known.has)}
 	if trace.Loads, err = t.numbers(sheet.Notation); err != nil {
@@ -200,13 +204,24 @@ func column(rows [][]cell, i int) []cell {
 	return cells
 }
 
+// load returns the cell of a chain in a step.
+func (t *table) load(chain, step int) cell {
+	if t.sparse == nil {
+		return t.loads[chain][step]
+	}
+	if i, ok := t.sparse[chain][step]; ok {
+		return t.loads[chain][i]
+	}
+	return cell{}
+}
+
 // numbers returns the loads by step.
 func (t *table) numbers(notation units.Notation) ([][]float64, error) {
-	steps := make([][]float64, len(t.loads[0]))
+	steps := make([][]float64, max(len(t.stamps), len(t.loads[0])))
 	for i := range steps {
 		steps[i] = make([]float64, len(t.loads))
-		for j, row := range t.loads {
-			c := row[i]
+		for j := range t.loads {
+			c := t.load(j, i)
 			if isGap(c) {
 				steps[i][j] = math.NaN()
 				continue

@@ -2,6 +2,7 @@ package loadfile
 
 import (
 	"fmt"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -25,6 +26,8 @@ func TestLayouts(t *testing.T) {
 		"1,2.5,3\n4,,6",
 		"1,2.5,3,\n4,,6,\n,,,\n",
 		"c1,1,2.5,3\nc2,4,,6",
+		"{tenant=a shard=0},1,2.5,3\n{tenant=a shard=1},4,,6",
+		"{tenant=a shard=0},1,2.5,3\n{tenant=b shard=0},4,,6",
 		"acme,1,2.5,3\nglobex,4,,6",
 		"t0,t1,t2\n1,2.5,3\n4,,6",
 		"id,0,1,2\n17,1,2.5,3\n18,4,,6",
@@ -79,6 +82,8 @@ func TestLegends(t *testing.T) {
 	for _, form := range []string{
 		`{chain="ID"}`, `rate{job="c1", TenantId="ID"}`, `{app='ID'}`, `load {shard: ID}`, `chain=ID`, `ID - requests`,
 		`Value (ID)`, `app.ID.load`, `load_ID`,
+		`{tenant="acme",shard="ID"}`, `{shard="0",tenant="ID"}`, `{tenant="ID",shard="0"}`, `{tenant="c1",shard="ID"}`,
+		`{tenant="of-ID",shard="ID"}`, `{tenant="acme",db="ID"}`, `ID {tenant="acme"}`,
 	} {
 		quoted := `"` + strings.ReplaceAll(form, `"`, `""`) + `"`
 		c1, c2 := strings.ReplaceAll(quoted, "ID", "c1"), strings.ReplaceAll(quoted, "ID", "c2")
@@ -88,6 +93,23 @@ func TestLegends(t *testing.T) {
 				t.Errorf("%q: %s", text, got)
 			}
 		}
+	}
+}
+
+// Samples at different times take little more memory than their trace, which has 8 MB here.
+func TestSparseSamples(t *testing.T) {
+	var chains []placement.ChainID
+	text := "time,chain,load\n"
+	for i := range 1000 {
+		chains = append(chains, placement.ChainID(fmt.Sprint("c", i)))
+		text += fmt.Sprintf("%ds,c%[1]d,1\n", i)
+	}
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	_, err := Read(strings.NewReader(text), chains, 0)
+	runtime.ReadMemStats(&after)
+	if used := (after.TotalAlloc - before.TotalAlloc) >> 20; used > 24 || err != nil {
+		t.Errorf("%d MiB, %v", used, err)
 	}
 }
 
@@ -117,6 +139,8 @@ func TestRefusals(t *testing.T) {
 		{"time,chain,cpu,rps\n0s,c1,1,2", 0, "row 2, column 3: this or another column may have the loads"},
 		{"time,chain,load\n0s,c1,1\nsoon,c1,2", 0, `row 3, column 1: "soon" is neither a time`},
 		{"time,{chain=c2},{chain=c3}\n0s,1,2", time.Minute, `row 1, column 3: unknown chain "c3"`},
+		{"time,{tenant=a shard=c2},{tenant=a shard=c3}\n0s,1,2", time.Minute, `unknown chain "c3"`},
+		{"time,{tenant=c1 shard=0},{tenant=c1 shard=1}\n0s,1,2", time.Minute, `chain "c1" is also in`},
 		{"time,C2 load,C1 load\n0s,1,2", time.Minute, "letter case counts"},
 		{"1,2\n#N/A,4", time.Minute, `row 2, column 1: "#N/A" is not a number`},
 		{"1,2\n\n3,-4", time.Minute, "row 3, column 2: the load -4 is not within 0.."},

@@ -128,12 +128,18 @@ func (s *samples) table() (*table, error) {
 	for _, key := range steps {
 		t.stamps = append(t.stamps, stamps[key])
 	}
-	for _, name := range t.names {
-		t.loads = append(t.loads, slices.Repeat([]cell{{Row: name.Row, Column: name.Column}}, len(steps)))
+	t.loads = make([][]cell, len(t.names))
+	for range t.names {
+		t.sparse = append(t.sparse, map[int]int{})
 	}
 	for i, row := range s.rows {
 		step, _ := slices.BinarySearch(steps, keys[i])
-		switch at := &t.loads[chains[row[s.chain].Text]][step]; {
+		chain := chains[row[s.chain].Text]
+		if _, seen := t.sparse[chain][step]; !seen {
+			t.sparse[chain][step] = len(t.loads[chain])
+			t.loads[chain] = append(t.loads[chain], cell{})
+		}
+		switch at := &t.loads[chain][t.sparse[chain][step]]; {
 		case isGap(*at):
 			*at = row[load]
 		case !isGap(row[load]) && at.Text != row[load].Text:

@@ -12,8 +12,8 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// findingsInput gathers what the findings depend on. Its cost does not depend on the number of chains.
-// It depends on the number of workers only if a table of scores names no node.
+// findingsInput gathers what the findings depend on. Its cost depends on the number of workers only if
+// a table of scores names no node, and on the number of chains only if a table matches none but by labels.
 func (s *Server) findingsInput(v *fsm.View, status *api.ClusterStatus) *findings.Input {
 	in := &findings.Input{Status: status, Lease: v.LeaseTTL(), LeaseTTL: v.Config.LeaseTTL, RepairDelay: v.Config.RepairDelay}
 	in.Stretched = v.LeasesStretched && v.LeaseTTL() > placement.LeaseHeartbeats*v.Heartbeat.Timeout
@@ -59,6 +59,7 @@ func (s *Server) findingsInput(v *fsm.View, status *api.ClusterStatus) *findings
 	for _, t := range v.Scores {
 		table := findings.ScoreTable{Source: t.Source, Rows: len(t.Rows), Expires: api.ClusterTime(t.Expires)}
 		table.Unmatched = unmatchedPlace(v, t.Rows)
+		table.UnmatchedChain = unmatchedChain(v, t.Rows)
 		in.Scores = append(in.Scores, table)
 	}
 	in.Rebalancing = s.rebalancing(v)

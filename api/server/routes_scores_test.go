@@ -147,18 +147,26 @@ func TestLargeScores(t *testing.T) {
 	refusedWith(t, ask(t, s, http.MethodPut, "/v1/scores/s", body(most+1, 1000, 8)), api.Invalid, "rows")
 }
 
-// The status warns of a table that is about no node and no scored worker, and gives notice of an empty one.
+// The status warns of a table that is about no chain, or no node or scored worker, and gives notice of an empty one.
 func TestScoresWithoutEffect(t *testing.T) {
 	f := newRooms(t, 2, placement.PoolSettings{})
 	f.must(fsm.PutPool{Pool: "jobs", Slots: 1}.WithSettings(placement.PoolSettings{Scored: true}))
 	f.hire("jobs", "gpu1", "cloud")
 	f.hire("rooms", "w9", "edge")
+	f.must(fsm.NewPutChain("web", placement.Spec{Desired: 1, Labels: placement.Labels{{Key: "team", Value: "blue"}}}))
+	const gone = `{"chain":"gone","node":"n1","score":1}`
 	const unmatched = "warning scores-unmatched"
 	for _, c := range []struct{ rows, want string }{
 		{``, "notice scores-empty"},
 		{`{"node":"10.0.0.1","score":1},{"zone":"x","score":1}`, unmatched},
 		{`{"node":"w9","score":1},{"zone":"edge","score":1}`, unmatched},
 		{`{"node":"10.0.0.1","score":1},{"node":"n2","score":1}`, ""},
+		{gone, unmatched},
+		{gone + `,{"chain":"team=red","node":"n1","score":1}`, unmatched},
+		{gone + `,{"chain":"team=blue","node":"n1","score":1}`, ""},
+		{gone + `,{"chain":"web","node":"n1","score":1}`, ""},
+		{gone + `,{"chain":"jobs-0","node":"gpu1","score":1}`, ""},
+		{gone + `,{"node":"n1","score":1}`, ""},
 		{`{"zone":"a","score":1}`, ""},
 		{`{"node":"gpu1","score":1}`, ""},
 		{`{"zone":"cloud","score":1}`, ""},

@@ -3,6 +3,7 @@ package server
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -121,6 +122,33 @@ func unmatchedPlace(v *fsm.View, rows []placement.ScoreRow) string {
 		return fmt.Sprintf("zone %q", rows[0].Zone)
 	}
 	return fmt.Sprintf("node %q", rows[0].Node)
+}
+
+// unmatchedChain returns [findings.ScoreTable.UnmatchedChain] for a table with those rows.
+func unmatchedChain(v *fsm.View, rows []placement.ScoreRow) string {
+	sought := map[placement.Label]bool{}
+	for _, r := range rows {
+		if r.Chain == "*" || v.Chain(placement.ChainID(r.Chain)) != nil {
+			return ""
+		}
+		if key, value, isLabel := strings.Cut(r.Chain, "="); isLabel {
+			sought[placement.Label{Key: key, Value: value}] = true
+		}
+	}
+	matched := false
+	if len(sought) > 0 {
+		if v.Chains.Len() > labelSearchMax {
+			return ""
+		}
+		v.Chains.Ascend("", func(_ placement.ChainID, c *placement.Chain) bool {
+			matched = slices.ContainsFunc(c.Spec.Labels, func(l placement.Label) bool { return sought[l] })
+			return !matched
+		})
+	}
+	if matched || len(rows) == 0 {
+		return ""
+	}
+	return rows[0].Chain
 }
 
 // unknownChains returns the ids and labels in rows that match no chain, and the chains whose pools ignore scores.

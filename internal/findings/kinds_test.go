@@ -66,7 +66,7 @@ var kindRows = map[string][]kindRow{
 		{"scores-empty", "the last push of a source had no rows"},
 		{"scores-expired", "a source has not renewed its pushed scores in time, so they no longer count"},
 		{"scores-ignored", "the leader's scorer does not use pushed scores"},
-		{"scores-unmatched", "no row of a source names a node, a zone, or a worker that is placed by scores"},
+		{"scores-unmatched", "a source's table matches no chain, or no node, zone or scored worker"},
 		{"service-down", "a service is not running"},
 		{"service-stuck", "a service still works on a chain that it has lost"},
 		{"state-stale", "the answering node knows a leader, but does not keep up with it"},

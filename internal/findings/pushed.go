@@ -17,6 +17,9 @@ type ScoreTable struct {
 	// Unmatched is the node or zone of one row, such as `node "n9"`, if no row is about a node, or about a worker
 	// whose pool uses scores. Otherwise it is "".
 	Unmatched string
+
+	// UnmatchedChain is the id or label in one row, if no row is about a chain that exists. Otherwise it is "".
+	UnmatchedChain string
 }
 
 // List joins names for a sentence, and counts those after the first few.
@@ -53,6 +56,13 @@ func (r *report) pushedScores() {
 					"so the table has no effect. One row is for %s.", t.Unmatched),
 				"Use the ids that holdfast node list shows; with Prometheus, --node-label names the label that has them. "+
 					"To see the rows: holdfast scores show --source "+t.Source)
+		case t.UnmatchedChain != "":
+			r.add(api.SeverityWarning, "scores-unmatched",
+				fmt.Sprintf("The scores of source %s match no chain.", t.Source),
+				fmt.Sprintf("No row names an existing chain or one of its labels, so the table has no effect. "+
+					"One row is for %q.", t.UnmatchedChain),
+				"Use the ids that holdfast chain list shows. If the scores are for all chains, push them without "+
+					"the column or label that has this value. To see the rows: holdfast scores show --source "+t.Source)
 		default:
 			live = append(live, t.Source)
 		}

@@ -33,5 +33,9 @@ func pushedExamples() []example {
 			pushed(3, time.Second, "built-in")(in, s)
 			in.Scores[0].Unmatched = `node "10.0.0.1"`
 		}, "scores-unmatched"},
+		{"scores for a project", 3, func(in *Input, s *api.ClusterStatus) {
+			pushed(3, time.Second, "built-in")(in, s)
+			in.Scores[0].UnmatchedChain = "acme-prod"
+		}, "scores-unmatched"},
 	}
 }

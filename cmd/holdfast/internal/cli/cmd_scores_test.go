@@ -48,6 +48,25 @@ func TestScoresCommands(t *testing.T) {
 	})
 }
 
+// The chains of the cluster and the last table of the source decide whether a column such as name has chains.
+func TestScoresUncertainColumn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startConsole(t, testcluster.Options{Nodes: 3})
+		c.do("chain create db --desired 1")
+		c.do("chain create web --desired 1 --label tier=gold")
+		c.do("scores put - --source old < chain,node,score\ngone,n1,1")
+		for _, command := range []string{"plan --scores -", "scores put -"} {
+			const header = " < name,node,score\n"
+			c.do(command+header+"a,n1,1\ngone,n2,1\nwe,n3,1", "is left out")
+			c.do(command+header+"tier=none,n1,1\nno id!,n2,1", "is left out")
+			c.do(command+header+"a,n1,1\ne,n2,1\nweb,n3,1", "because it names one")
+			c.do(command+header+"tier = gold,n1,1", "because it names one")
+			c.do(command+" --source old"+header+"gone,n1,1", "because it repeats")
+			c.fails(command+header+"web,n1,1\nno id!,n2,0", "line 3", "no id!")
+		}
+	})
+}
+
 // A plan shows the move that a table would cause, and neither stores the table nor moves the chain.
 func TestPlanScores(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

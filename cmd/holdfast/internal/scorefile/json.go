@@ -94,7 +94,7 @@ func (r *reader) readItem(place string, item json.RawMessage) error {
 		return fmt.Errorf(`%s: expected a row such as {%q:"n1","score":0.9}, not %.60s`,
 			place, cmp.Or(r.nodeLabel, "node"), item)
 	}
-	cells := make([]string, len(names))
+	rec := &record{place: place}
 	for i, name := range names {
 		value := members[name]
 		isRead := fields[i] != "" || chainlist.MatchOf(name) >= chainlist.Sure
@@ -105,8 +105,12 @@ func (r *reader) readItem(place string, item json.RawMessage) error {
 		if json.Unmarshal(value, &text) != nil { // a number, which may also be an id
 			text = string(value)
 		}
-		cells[i] = strings.TrimSpace(text)
+		text = strings.TrimSpace(text)
+		rec.set(fields[i], text)
+		if fields[i] == "" {
+			r.addCell(rec, heading{kind: "column", name: name}, text)
+		}
 	}
-	r.records = append(r.records, newRecord(place, names, fields, cells))
+	r.records = append(r.records, rec)
 	return nil
 }

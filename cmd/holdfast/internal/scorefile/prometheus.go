@@ -58,25 +58,25 @@ func (r *reader) readSeries(item json.RawMessage) error {
 		return fmt.Errorf("%s has no single value: %w", place, errNoVector)
 	}
 
-	texts := map[string]string{"node": labels[label], "zone": labels["zone"], "score": value}
-	rec := record{place: place, texts: texts, isSeries: true, isTarget: labels["instance"] != ""}
+	rec := &record{place: place, score: value, isSeries: true, isTarget: labels["instance"] != ""}
+	rec.target = target{node: labels[label], zone: labels["zone"]}
 	for _, name := range slices.Sorted(maps.Keys(labels)) {
 		switch field := r.fieldOf(name); {
 		case field == "node", field == "zone":
-			texts[field] = cmp.Or(texts[field], labels[name])
+			rec.set(field, labels[name])
 		case name == "tenant_id" && labels[name] == "default-tenant": // Thanos adds it to every series
 		case name != "__name__" && name != "job" && name != "instance": // every scraped series has these
-			rec.others = append(rec.others, other{name, labels[name]})
+			r.addCell(rec, heading{kind: "label", name: name}, labels[name])
 		}
 	}
-	if host, _, err := net.SplitHostPort(texts["node"]); err == nil && label == "instance" {
-		texts["node"] = host
+	if host, _, err := net.SplitHostPort(rec.node); err == nil && label == "instance" {
+		rec.node = host
 	}
 	// Many series of a node also have its zone, so the zone counts only where there is no node.
-	if texts["node"] != "" || r.nodeLabel != "" {
-		texts["zone"] = ""
+	if rec.node != "" || r.nodeLabel != "" {
+		rec.zone = ""
 	}
-	r.hasNodes = r.hasNodes || texts["node"] != ""
+	r.hasNodes = r.hasNodes || rec.node != ""
 	r.records = append(r.records, rec)
 	return nil
 }
@@ -86,11 +86,12 @@ func (r *reader) readSeries(item json.RawMessage) error {
 // If other series name nodes, one with instance and zone is left out too: it describes one machine, not its zone.
 func (r *reader) dropNodeless() error {
 	var dropped []string
-	r.records = slices.DeleteFunc(r.records, func(rec record) bool {
+	r.records = slices.DeleteFunc(r.records, func(rec *record) bool {
 		switch {
-		case !rec.isSeries, rec.texts["node"] != "":
-		case rec.texts["zone"] == "", rec.isTarget && r.hasNodes:
+		case !rec.isSeries, rec.node != "":
+		case rec.zone == "", rec.isTarget && r.hasNodes:
 			dropped = append(dropped, rec.place)
+			rec.isDropped = true
 			return true
 		case rec.isTarget:
 			r.warn("series without the label node count for their whole zone; --node-label names another label")
@@ -110,12 +111,12 @@ func (r *reader) dropNodeless() error {
 }
 
 // addSample is add for a series. Its errors say how to change the query.
-func (r *reader) addSample(place string, texts map[string]string) error {
-	if texts["score"] == "NaN" { // as from 0/0, for a node without requests
-		r.warn("%s is NaN, so it gives no row", place)
+func (r *reader) addSample(rec *record) error {
+	if rec.score == "NaN" { // as from 0/0, for a node without requests
+		r.warn("%s is NaN, so it gives no row", rec.place)
 		return nil
 	}
-	err := r.add(place, texts)
+	err := r.add(rec)
 	switch {
 	case errors.Is(err, errTwoScores):
 		return fmt.Errorf("%w; combine them, as in min by (%s) (QUERY)", err, cmp.Or(r.nodeLabel, "node"))

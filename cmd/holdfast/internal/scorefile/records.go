@@ -1,83 +1,78 @@
 package scorefile
 
 import (
+	"cmp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/chainlist"
-	"github.com/holdfast-cluster/holdfast/internal/scoretable"
-	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// record is a row or a series whose chain is not known yet.
+// record is a row or a series. Its chain is set once the whole file is read.
 type record struct {
-	place    string
-	texts    map[string]string // by field
-	others   []other
-	isSeries bool
-	isTarget bool // it has the label instance, so it is about one machine
+	target
+	place, score, chain string
+	chainColumn         *column // nil while no column counts for this record
+	isSeries            bool
+	isTarget            bool // it has the label instance, so it is about one machine
+	isDropped           bool
 }
 
-// other is a column or label that is no field. It may name the chain.
-type other struct{ name, text string }
+// target is the node or the zone that a record scores.
+type target struct{ node, zone string }
 
-// newRecord returns the record of a row. names and fields have an entry for each cell.
-func newRecord(place string, names, fields, cells []string) record {
-	rec := record{place: place, texts: map[string]string{}}
-	for i, cell := range cells {
-		if fields[i] != "" {
-			rec.texts[fields[i]] = cell
-		} else if names[i] != "" || strings.Trim(cell, "0123456789") != "" { // pandas numbers its rows
-			rec.others = append(rec.others, other{names[i], cell})
-		}
+// set stores the text of a field, unless the record has one already.
+func (rec *record) set(field, text string) {
+	switch field {
+	case "node":
+		rec.node = cmp.Or(rec.node, text)
+	case "zone":
+		rec.zone = cmp.Or(rec.zone, text)
+	case "score":
+		rec.score = cmp.Or(rec.score, text)
 	}
-	return rec
 }
 
-// addRecords finds the chain of each record, and adds its row.
-func (r *reader) addRecords() error {
-	if err := r.dropNodeless(); err != nil {
-		return err
-	}
-	matches := r.matches()
-	for _, rec := range r.records {
-		r.findChain(rec, matches)
-	}
-	for _, rec := range r.records {
-		add := r.add
-		if rec.isSeries {
-			add = r.addSample
-		}
-		if err := add(rec.place, rec.texts); err != nil {
-			return err
-		}
-	}
-	return nil
+// column is a column, key or label that is no field. It may name the chains.
+type column struct {
+	heading
+	match  chainlist.Match
+	cells  []cell // none if the name rules out chains
+	counts bool
 }
 
-// matches returns how surely each of the other columns names chains. A name such as id or user may mean
-// something else, so it counts only if all its values may be chains.
-func (r *reader) matches() map[string]chainlist.Match {
-	matches := map[string]chainlist.Match{}
-	counting := map[string]int{} // values that are the number of their row
-	for i, rec := range r.records {
-		for _, o := range rec.others {
-			match, seen := matches[o.name]
-			if !seen && !isOfMachine(o.name) {
-				match = chainlist.MatchOf(o.name)
-			}
-			if match == chainlist.Vague && (o.text == strconv.Itoa(i) || o.text == strconv.Itoa(i+1)) {
-				counting[o.name]++
-			}
-			numbersRows := counting[o.name] == len(r.records) && i > 0
-			if match < chainlist.Sure && (numbersRows || !mayBeChain(o.text, rec.texts["node"])) {
-				match = chainlist.NoMatch
-			}
-			matches[o.name] = match
-		}
+// heading identifies a column.
+type heading struct {
+	kind, name string // kind is "column" or "label"
+	position   int    // in a sheet, from 1, because names may repeat there; 0 in JSON
+}
+
+type cell struct {
+	record *record
+	text   string
+}
+
+// addCell keeps a cell that is no field.
+func (r *reader) addCell(rec *record, h heading, text string) {
+	if h.name == "" && strings.Trim(text, "0123456789") == "" { // pandas numbers its rows
+		return
 	}
-	return matches
+	c := r.byHeading[h]
+	if c == nil {
+		c = &column{heading: h}
+		if !isOfMachine(h.name) {
+			c.match = chainlist.MatchOf(h.name)
+		}
+		r.byHeading[h] = c
+		r.columns = append(r.columns, c)
+	}
+	if c.match == chainlist.NoMatch {
+		return
+	}
+	if key, value, isLabel := strings.Cut(text, "="); isLabel {
+		text = strings.TrimSpace(key) + "=" + strings.TrimSpace(value)
+	}
+	c.cells = append(c.cells, cell{rec, text})
 }
 
 // isOfMachine reports whether a name such as host_id or RackID describes the node.
@@ -87,36 +82,23 @@ func isOfMachine(name string) bool {
 	}, stemOf(name))
 }
 
-// mayBeChain reports whether text is valid as the chain of a row, and is not just the node again.
-func mayBeChain(text, node string) bool {
-	row := placement.ScoreRow{Chain: text, Node: "any"}
-	return text == "" || (!strings.EqualFold(text, node) && scoretable.CheckRow(row) == nil)
-}
-
-// findChain sets the chain of a record to the best of its other columns, and warns of the rest.
-func (r *reader) findChain(rec record, matches map[string]chainlist.Match) {
-	kind, match, at := "column", chainlist.NoMatch, -1
-	if rec.isSeries {
-		kind = "label"
+// addRecords finds the chain of each record, and adds its row.
+func (r *reader) addRecords(cluster Cluster) error {
+	if err := r.dropNodeless(); err != nil {
+		return err
 	}
-	for i, o := range rec.others {
-		if matches[o.name] > match {
-			match = matches[o.name]
-			at = i
+	if err := r.findChains(cluster); err != nil {
+		return err
+	}
+	r.warnOfLeftOut()
+	for _, rec := range r.records {
+		add := r.add
+		if rec.isSeries {
+			add = r.addSample
+		}
+		if err := add(rec); err != nil {
+			return err
 		}
 	}
-	for i, o := range rec.others {
-		switch {
-		case i == at:
-			rec.texts["chain"] = o.text
-			if match < chainlist.Sure {
-				r.warn("%s %.40q is taken for the chains; if the rows are for all chains, remove it", kind, o.name)
-			}
-		case at < 0:
-			r.warn("%s %.40q is left out, so the rows count for all chains; if it names chains, call it chain",
-				kind, o.name)
-		case !rec.isSeries || matches[o.name] != chainlist.NoMatch:
-			r.warn("%s %.40q is left out; %.40q names the chains", kind, o.name, rec.others[at].name)
-		}
-	}
+	return nil
 }

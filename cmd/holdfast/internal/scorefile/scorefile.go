@@ -28,19 +28,22 @@ type File struct {
 type reader struct {
 	File
 	nodeLabel string
-	records   []record
+	records   []*record
+	columns   []*column
+	byHeading map[heading]*column
+	undecided map[target]int       // the number of records for which no column counts yet
 	hasNodes  bool                 // some series has the label of the node
 	seen      map[api.ScoreRow]int // the index of each row, by the row without its score
 }
 
 // Read reads a table, and recognises its format from the content. nodeLabel is the label, column or key
 // that names the node; "" means node. An error about a row begins with its line or series.
-func Read(in io.Reader, nodeLabel string) (*File, error) {
+func Read(in io.Reader, nodeLabel string, cluster Cluster) (*File, error) {
 	text, err := chainlist.ReadText(in, cellsMax)
 	if err != nil {
 		return nil, err
 	}
-	r := &reader{nodeLabel: nodeLabel, seen: map[api.ScoreRow]int{}}
+	r := &reader{nodeLabel: nodeLabel, byHeading: map[heading]*column{}, seen: map[api.ScoreRow]int{}}
 	r.Rows = []api.ScoreRow{} // the server refuses null
 	switch content := textfile.Trim(text); {
 	case content == "": // most often, the command before the pipe has failed
@@ -51,7 +54,7 @@ func Read(in io.Reader, nodeLabel string) (*File, error) {
 		err = r.readSheet(text)
 	}
 	if err == nil {
-		err = r.addRecords()
+		err = r.addRecords(cluster)
 	}
 	if err != nil {
 		return nil, err
@@ -98,12 +101,10 @@ func (r *reader) fieldsOf(names []string) ([]string, error) {
 	return fields, nil
 }
 
-// add checks a row, which has texts by field, and keeps it unless it repeats an earlier one.
-func (r *reader) add(place string, texts map[string]string) error {
-	key := api.ScoreRow{Chain: cmp.Or(texts["chain"], "*"), Node: texts["node"], Zone: texts["zone"]}
-	if name, value, isLabel := strings.Cut(key.Chain, "="); isLabel {
-		key.Chain = strings.TrimSpace(name) + "=" + strings.TrimSpace(value)
-	}
+// add checks a record, and keeps its row unless that repeats an earlier one.
+func (r *reader) add(rec *record) error {
+	place := rec.place
+	key := api.ScoreRow{Chain: cmp.Or(rec.chain, "*"), Node: rec.node, Zone: rec.zone}
 	subject := fmt.Sprintf("node %.70q", key.Node)
 	switch {
 	case key.Node == "" && key.Zone == "":
@@ -113,7 +114,7 @@ func (r *reader) add(place string, texts map[string]string) error {
 	case key.Zone != "":
 		return fmt.Errorf("%s: the row names both a node and a zone: leave one empty", place)
 	}
-	score, err := parseScore(texts["score"])
+	score, err := parseScore(rec.score)
 	if err != nil {
 		return fmt.Errorf("%s: %s: %w", place, subject, err)
 	}

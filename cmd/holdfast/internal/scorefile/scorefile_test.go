@@ -3,15 +3,26 @@ package scorefile
 import (
 	"cmp"
 	"fmt"
+	"runtime"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/holdfast-cluster/holdfast/api"
 )
 
+// shops is a cluster with the chains shop-1 and n1. Its last table has a row for the chain gone.
+type shops struct{}
+
+func (shops) HasChain(texts []string) (bool, error) {
+	return slices.Contains(texts, "shop-1") || slices.Contains(texts, "n1"), nil
+}
+
+func (shops) WasScored(texts []string) (bool, error) { return slices.Contains(texts, "gone"), nil }
+
 // read returns the rows and warnings of a text in one line, or its error.
 func read(text, nodeLabel string) string {
-	file, err := Read(strings.NewReader(text), nodeLabel)
+	file, err := Read(strings.NewReader(text), nodeLabel, shops{})
 	if err != nil {
 		return "error: " + err.Error()
 	}
@@ -147,6 +158,66 @@ func TestOtherColumns(t *testing.T) {
 	}
 }
 
+// A column with an uncertain name counts only with evidence, in every format, and is named in a warning.
+func TestEvidence(t *testing.T) {
+	for _, c := range []struct{ first, second, node, rows string }{
+		{"acme", "acme", "n2", "* n1 0, * n2 0"},
+		{"acme", "acme", "n1", "* n1 0"},
+		{"i-17", "i-18", "n2", "* n1 0, * n2 0"},
+		{"new", "shop-1", "n2", "new n1 0, shop-1 n2 0"},
+		{"shop-1", "no id!", "n2", "shop-1 n1 0, no id! n2 0"},
+		{"1", "2", "n1", "1 n1 0, 2 n1 0"},
+		{"", "new", "n1", "* n1 0, new n1 0"},
+		{"*", "new", "n2", "* n1 0, new n2 0"},
+		{"gone", "new", "n2", "gone n1 0, new n2 0"},
+	} {
+		for _, name := range []string{"id", "name", "project_id", "customer"} {
+			for _, form := range []string{
+				"node,score,NAME\nn1,0,%s\n%s,0,%s\n",
+				`[{"node":"n1","score":0,"NAME":%q},{"node":%q,"score":0,"NAME":%q}]`,
+				vector(`"node":"n1","NAME":%q`, "0", `"node":%q,"NAME":%q`, "0"),
+			} {
+				text := fmt.Sprintf(strings.ReplaceAll(form, "NAME", name), c.first, c.node, c.second)
+				rows, warning, _ := strings.Cut(read(text, ""), ", warning: ")
+				if rows != c.rows || !strings.Contains(warning, name) {
+					t.Errorf("%q gives %s, and warns %q", text, rows, warning)
+				}
+			}
+		}
+	}
+}
+
+// Of several columns, the one with the best evidence names the chains.
+func TestSeveralColumns(t *testing.T) {
+	for _, c := range []struct{ text, want string }{
+		{"project_id,name,node,score\nacme,shop-1,n1,0", "shop-1 n1 0"},
+		{"id,name,node,score\n1,shop-1,n1,0\n2,new,n1,1", "shop-1 n1 0, new n1 1"},
+		{"id,id,node,score\n1,7,n1,0", "* n1 0"},
+		{"tenant,shard,node,score\nacme,shop-1,n1,0", "shop-1 n1 0"},
+		{"tenant,shard,node,score\na,,n1,0\n,b,n1,1", "a n1 0, b n1 1"},
+		{"id,node,score,chain\n1,n1,0,a\nshop-1,n1,1", "a n1 0, * n1 1"},
+		{vector(`"node":"n1","id":"1","chain":"a"`, "0", `"node":"n1","id":"2"`, "1"), "a n1 0, * n1 1"},
+		{vector(`"node":"n1","user":"a"`, "0", `"node":"n1"`, "1"), "a n1 0, * n1 1"},
+		{vector(`"node":"n1","name":"a"`, "0", `"name":"shop-1"`, "1"), "* n1 0"},
+	} {
+		if rows, _, _ := strings.Cut(read(c.text, ""), ", warning: "); rows != c.want {
+			t.Errorf("%q gives %s, want %s", c.text, rows, c.want)
+		}
+	}
+}
+
+// Short rows below a wide header take no memory for the cells that they lack.
+func TestWideHeader(t *testing.T) {
+	text := "node,score" + strings.Repeat(",note,id,tenant", 1000) + strings.Repeat("\nn1,1", 10_000)
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	got := read(text, "")
+	runtime.ReadMemStats(&after)
+	if used := (after.TotalAlloc - before.TotalAlloc) >> 20; used > 32 || !strings.HasPrefix(got, "* n1 1") {
+		t.Errorf("%d MiB for %.100s", used, got)
+	}
+}
+
 // A bad file is refused with its cause, and with the line or series that has it.
 func TestRefusals(t *testing.T) {
 	for text, want := range map[string]string{
@@ -202,7 +273,7 @@ func TestRowsMax(t *testing.T) {
 	for i := range api.ScoreRowsMax {
 		fmt.Fprintf(&text, "n%d,1\n", i)
 	}
-	if _, err := Read(strings.NewReader(text.String()), ""); err != nil {
+	if _, err := Read(strings.NewReader(text.String()), "", shops{}); err != nil {
 		t.Error(err)
 	}
 	if got := read(text.String()+"last,1\n", ""); !strings.Contains(got, "line 10002: a table may have at most 10,000") {
@@ -216,7 +287,7 @@ func FuzzRead(f *testing.F) {
 	f.Add(`{"tables":[{"rows":[{"chain":1,"node":"n1","score":0.5}]}]} {"zone":"a","score":"1"}`)
 	f.Add(vector(`"node":"n1"`, "NaN", `"zone":"a","chain":"c"`, "1"))
 	f.Fuzz(func(t *testing.T, text string) {
-		file, err := Read(strings.NewReader(text), "")
+		file, err := Read(strings.NewReader(text), "", shops{})
 		if err != nil {
 			return
 		}

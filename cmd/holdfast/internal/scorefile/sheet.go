@@ -47,8 +47,17 @@ func (r *reader) readSheet(text string) error {
 			return fmt.Errorf(`%s: %d values for %d columns; a value with a comma needs quotes, as in "0,9"`,
 				place, len(row), len(header))
 		}
-		cells = append(cells, make([]string, len(header)-len(cells))...)
-		r.records = append(r.records, newRecord(place, header, fields, cells))
+		if len(r.records) == 0 { // makes all columns known, in order; to fill every short row would take much memory
+			cells = append(cells, make([]string, len(header)-len(cells))...)
+		}
+		rec := &record{place: place}
+		for i, text := range cells {
+			rec.set(fields[i], text)
+			if fields[i] == "" {
+				r.addCell(rec, heading{"column", header[i], i + 1}, text)
+			}
+		}
+		r.records = append(r.records, rec)
 	}
 	return nil
 }

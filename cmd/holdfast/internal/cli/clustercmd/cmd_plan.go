@@ -66,7 +66,7 @@ loads stay as they are, and that nodes that are out of reach stay so unless they
 		}
 		var file scoresFile
 		if *scoresPath != "" {
-			if file, err = scores.read(s, *scoresPath); err != nil {
+			if file, err = scores.read(cmd.Context(), s, *scoresPath, at()); err != nil {
 				return err
 			}
 			change.Scores = map[string][]api.ScoreRow{scores.source: file.Rows}

@@ -43,8 +43,10 @@ FILE, or - for standard input, is CSV with a header, JSON, or the answer of a Pr
 query. The columns are node or zone, score, and optionally chain: an id, a label as KEY=VALUE, or *.
 An id beats a label, which beats *; then a node beats a zone. If a row is wrong, nothing changes.
 
-The column or label chain may also be called tenant, shard and the like, as in a list of chains.
-Without it, the rows count for all chains. A series that names no node is left out, with a warning.
+The column or label chain may also be called tenant or shard. One such as id, name or customer
+counts only if it names an existing chain, tells the rows of one node apart, or repeats a chain of
+the source's last table. Without such a column, the rows count for all chains. A series that names
+no node is left out, with a warning.
 
 To see first what would move: holdfast plan --scores FILE`,
 		Example: `  printf 'node,score\nn1,0.9\nn2,0.9\nn3,0.2\n' | holdfast scores put -
@@ -59,7 +61,7 @@ To see first what would move: holdfast plan --scores FILE`,
 		if *ttl <= 0 {
 			return kit.Usage("--ttl: %v is not above 0", *ttl)
 		}
-		file, err := flags.read(s, args[0])
+		file, err := flags.read(cmd.Context(), s, args[0])
 		if err != nil {
 			return err
 		}
@@ -211,7 +213,9 @@ type scoresFile struct {
 }
 
 // read reads a file of scores, and prints its warnings, also with -o json.
-func (f *scoreFlags) read(s *kit.Session, path string) (scoresFile, error) {
+func (f *scoreFlags) read(
+	ctx context.Context, s *kit.Session, path string, opts ...client.CallOption,
+) (scoresFile, error) {
 	if f.source == "" {
 		return scoresFile{}, errEmptySource()
 	}
@@ -227,7 +231,11 @@ func (f *scoreFlags) read(s *kit.Session, path string) (scoresFile, error) {
 		defer opened.Close()
 		in, name = opened, path
 	}
-	file, err := scorefile.Read(in, f.nodeLabel)
+	known := &knownChains{ctx: ctx, client: s.Client, opts: opts, source: f.source}
+	file, err := scorefile.Read(in, f.nodeLabel, known)
+	if failed, ok := errors.AsType[lookupError](err); ok {
+		return scoresFile{}, failed.error
+	}
 	if err != nil {
 		return scoresFile{}, kit.Usage("%s: %w", name, err)
 	}

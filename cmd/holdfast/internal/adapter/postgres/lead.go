@@ -66,6 +66,8 @@ func (c *controller) promote(ctx context.Context, step holder.Step) error {
 	}
 	c.leads = step.Token
 	c.settled = false
+	s.prober.reset()
+	s.prober.began = time.Time{} // the first probe learns which libraries this machine has
 	return nil
 }
 
@@ -156,6 +158,9 @@ func (c *controller) settle(ctx context.Context) {
 	err := c.server.exec(ctx, settleSQL+retireLogins(c.leads))
 	if err == nil {
 		err = c.server.setPassword(ctx, c.leads)
+	}
+	if err == nil {
+		err = c.server.exec(ctx, resetEmptyLists)
 	}
 	c.settled = err == nil
 	if err != nil {

@@ -35,13 +35,16 @@ func (s *server) createLogins(ctx context.Context, logins []string) error {
 	if err != nil {
 		return err
 	}
+	// pg_dumpall writes invalid SQL for an empty list, so the logins load a library that every server has.
+	settings := s.shield()
+	settings["session_preload_libraries"] = "$libdir/plpgsql"
 	var sql string
 	for _, login := range logins {
 		if !slices.ContainsFunc(present, func(r row) bool { return r[0] == login }) {
 			password := adapter.Password(s.machine.secrets[0], login)
 			sql += "CREATE ROLE " + login + " LOGIN REPLICATION IN ROLE replicas PASSWORD '" + password + "';"
-			for name := range s.shield() { // a literal cannot stand for an empty list
-				sql += "ALTER ROLE " + login + " SET " + name + " FROM CURRENT;"
+			for name, value := range settings {
+				sql += "ALTER ROLE " + login + " SET " + name + " = " + literal(value) + ";"
 			}
 		}
 	}
@@ -69,6 +72,20 @@ func retireLogins(token placement.Token) string {
 			END LOOP;
 		END $$`, token)
 }
+
+// resetEmptyLists removes the settings that 0.5.0 gave its logins, and for which pg_dumpall writes invalid SQL.
+// retireLogins cannot drop every such login.
+const resetEmptyLists = `DO $$
+	DECLARE
+		statement text;
+	BEGIN
+		FOR statement IN SELECT format('ALTER ROLE %I RESET %I', rolname, rtrim(line, '='))
+			FROM pg_roles, unnest(rolconfig) AS line
+			WHERE rolname ~ '^r\d+_\w*_[0-9a-f]{16}$' AND line ~ '^(session|local)_preload_libraries=$'
+		LOOP
+			EXECUTE statement;
+		END LOOP;
+	END $$`
 
 // setPassword gives app the value of POSTGRES_PASSWORD if the tenant has never had it. So a promotion undoes
 // neither a client's change, nor a rotation that has not reached this machine yet.

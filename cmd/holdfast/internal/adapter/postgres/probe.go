@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -41,6 +42,10 @@ type prober struct {
 	result   chan error // nil = no probe runs
 	err      error      // of the last probe
 	failures int        // in a row, that were all broken or all not
+
+	shortSince time.Time // since when every probe has blamed the machine; zero = the last one did not
+	libraries  []string  // that the last probe was to load
+	loaded     []string  // that the last successful probe has loaded
 }
 
 // probeConfig describes the session of a probe. As a WAL sender, it takes none of max_connections from the clients,
@@ -49,11 +54,13 @@ func (s *server) probeConfig() (*pgconn.Config, error) {
 	cfg, err := s.localConfig()
 	if err == nil {
 		cfg.RuntimeParams["replication"] = "database"
+		cfg.DialFunc = awaitProcess(cfg.DialFunc)
 	}
 	return cfg, err
 }
 
-func probe(ctx context.Context, cfg *pgconn.Config) error {
+// probe opens a session, and loads libraries into it.
+func probe(ctx context.Context, cfg *pgconn.Config, libraries ...string) error {
 	ctx, cancel := context.WithTimeout(ctx, answerMax)
 	defer cancel()
 	conn, err := connect(ctx, cfg)
@@ -68,14 +75,14 @@ func probe(ctx context.Context, cfg *pgconn.Config) error {
 	if len(rows) != 1 || !rows[0].isTrue(1) {
 		return errAppRefused
 	}
-	return nil
+	return loadLibraries(ctx, conn, libraries)
 }
 
 // isBroken reports whether an error is known to be a fault of this server alone, so that a restart or another copy
 // cures it. Any other may come from the load or the catalog, which the next primary would have too.
 func isBroken(err error) bool {
 	isEnding := hasCode(err, codeCannotConnectNow) || errors.Is(err, syscall.ECONNREFUSED)
-	return isEnding || isDamage(err) || blamesFile(err)
+	return isEnding || isDamage(err) || blamesFile(err) || errors.Is(err, errLongShortage)
 }
 
 // isDamage reports whether an error says that files of the data are missing or corrupt. Those that the server may
@@ -95,21 +102,31 @@ func blamesFile(err error) bool {
 		dataPath.MatchString(refusal.Message+" "+refusal.Detail)
 }
 
-// poll starts a probe if one is due, and returns the error of the last ones if they keep failing.
-func (p *prober) poll(cfg func() (*pgconn.Config, error), every time.Duration) error {
+// pollProbe starts a probe if one is due, and returns the error of the last ones if they keep failing.
+func (s *server) pollProbe(ctx context.Context, leads bool) error {
+	p := &s.prober
 	select {
 	case err := <-p.result:
 		p.result = nil
 		p.note(err)
 	default:
 	}
-	if isBroken(p.err) {
+	every := probeStandbyEvery
+	switch {
+	case p.blamesMachine(p.err):
 		every = probeAgain
+	case leads:
+		every = probePrimaryEvery
 	}
 	if p.result == nil && time.Since(p.began) >= every {
-		session, err := cfg()
+		session, err := s.probeConfig()
 		if err != nil {
 			return err
+		}
+		if leads {
+			if rows, err := s.query(ctx, librariesSQL); err == nil { // a failing server is probed with the last list
+				p.libraries = librariesIn(rows)
+			}
 		}
 		p.start(session)
 	}
@@ -125,15 +142,38 @@ func (p *prober) start(cfg *pgconn.Config) {
 	p.began = time.Now()
 	p.cancel = cancel
 	p.result = result
+	libraries := p.libraries
 	go func() {
 		defer cancel()
-		result <- probe(ctx, cfg)
+		result <- probe(ctx, cfg, libraries...)
 	}()
 }
 
+// blamesMachine reports whether another machine is likely to pass a probe that has failed. A library counts only if
+// this server has loaded it before: a misspelled one is missing everywhere, and would cost each primary in turn.
+func (p *prober) blamesMachine(err error) bool {
+	if errors.Is(err, errNoLibrary) {
+		return slices.Equal(p.libraries, p.loaded)
+	}
+	return isBroken(err) || isShortage(err)
+}
+
 func (p *prober) note(err error) {
+	if err == nil {
+		p.loaded = p.libraries
+	}
 	if hasCode(err, codeTooManyConnections) { // replicas and backups have all slots, which says nothing
 		err = nil
+	}
+	switch {
+	case !p.blamesMachine(err):
+		p.shortSince = time.Time{}
+	case p.shortSince.IsZero():
+		p.shortSince = time.Now()
+	case time.Since(p.shortSince) >= shortageMax:
+		p.failures++
+		p.err = fmt.Errorf("%w: %s", errLongShortage, err.Error()) // a wrapped timeout would count as busy
+		return
 	}
 	if err == nil || isBroken(err) != isBroken(p.err) {
 		p.failures = 0
@@ -158,14 +198,10 @@ func (p *prober) reset() {
 func (c *controller) checkSessions(ctx context.Context, step holder.Step) error {
 	s := c.server
 	leads := step.Role == holder.RolePrimary && c.leads != 0 && c.leads == step.Token
-	every := probePrimaryEvery
-	if !leads {
-		every = probeStandbyEvery
-		if c.promoted || s.conn == nil { // it is about to be restarted, or the step itself opens a session
-			return nil
-		}
+	if !leads && (c.promoted || s.conn == nil) { // it is about to be restarted, or the step itself opens a session
+		return nil
 	}
-	err := s.prober.poll(s.probeConfig, every)
+	err := s.pollProbe(ctx, leads)
 	switch {
 	case isBroken(err) && leads:
 		return fmt.Errorf("no new session can begin: %w", err)
@@ -178,10 +214,14 @@ func (c *controller) checkSessions(ctx context.Context, step holder.Step) error 
 	return nil
 }
 
-// refusesSessions reports whether a probe finds the server broken now.
+// refusesSessions reports whether a probe finds the server broken, or its machine short of something, now.
 func (s *server) refusesSessions(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, probeSealMax)
 	defer cancel()
 	cfg, err := s.probeConfig()
-	return err == nil && isBroken(probe(ctx, cfg))
+	if err != nil {
+		return false
+	}
+	err = probe(ctx, cfg)
+	return isBroken(err) || (isShortage(err) && ctx.Err() == nil && !isTimeout(err))
 }

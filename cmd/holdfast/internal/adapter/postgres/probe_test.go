@@ -49,3 +49,34 @@ func TestErrorsAreJudged(t *testing.T) {
 		syscall.EMFILE,
 	)
 }
+
+// TestShortagesAreJudged: what the operating system denies counts against a machine. What clients or the catalog
+// cause does not, and neither does the adapter's own lack of file descriptors.
+func TestShortagesAreJudged(t *testing.T) {
+	judge := func(want bool, all ...error) {
+		for _, err := range all {
+			if isShortage(err) != want {
+				t.Errorf("%v: shortage is %t", err, !want)
+			}
+		}
+	}
+	judge(true,
+		&pgconn.PgError{Code: "53200", Message: "out of memory"},
+		&pgconn.PgError{Code: "53000", Message: `could not open file "base/5/1259"`},
+		&pgconn.PgError{Code: "58030", Message: "could not map shared memory segment: Input/output error"},
+		&pgconn.PgError{Code: "XX000", Message: "epoll_create1 failed: Too many open files"},
+		io.ErrUnexpectedEOF,
+		syscall.EAGAIN,
+	)
+	judge(false,
+		nil,
+		&pgconn.PgError{Code: "53300", Message: "sorry, too many clients already"},
+		&pgconn.PgError{Code: "53200", Message: "out of shared memory", Hint: "Increase max_locks_per_transaction."},
+		&pgconn.PgError{Code: "53100", Message: "could not write init file: No space left on device"},
+		&pgconn.PgError{Code: "42501", Message: "permission denied for schema holdfast"},
+		&pgconn.PgError{Code: "P0001", Message: "a trigger refuses the login"},
+		errors.Join(context.DeadlineExceeded, io.ErrUnexpectedEOF),
+		errAppRefused,
+		syscall.EMFILE,
+	)
+}

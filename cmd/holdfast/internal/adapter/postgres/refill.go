@@ -156,7 +156,7 @@ func (c *controller) template(ctx context.Context, v version) (string, error) {
 // fetch runs a tool that reads from the primary.
 func (c *controller) fetch(ctx context.Context, p *primary, program string, args ...string) error {
 	cmd := c.machine.command(ctx, program, append(args, "--progress", "-D", c.server.file("side"))...)
-	cmd.Env = append(cmd.Env, "PGPASSWORD="+p.password, "PGCONNECT_TIMEOUT=10")
+	cmd.Env = append(cmd.Env, "PGPASSWORD="+p.password, "PGCONNECT_TIMEOUT=10", "PGOPTIONS=-c local_preload_libraries=")
 	return c.run(cmd)
 }
 

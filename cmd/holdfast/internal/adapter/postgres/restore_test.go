@@ -91,3 +91,21 @@ func TestRestoreWithExtensions(t *testing.T) {
 	d.password = "mine"
 	d.want(user, "Annmine20")
 }
+
+// TestDumpedRolesLoad: pg_dumpall writes valid settings for the replicas' logins. That includes those which 0.5.0
+// gave empty lists, and which a grant keeps from being dropped.
+func TestDumpedRolesLoad(t *testing.T) {
+	t.Parallel()
+	nodes := newTenant(t, "ab", "")
+	a, b := nodes[0], nodes[1]
+	const retired = "r0_c_0123456789abcdef"
+	a.admin("CREATE ROLE " + retired)
+	for _, login := range []string{retired, a.admin("SELECT rolname FROM pg_roles WHERE rolname ~ '^r1_'")} {
+		a.admin("GRANT SELECT ON kept TO " + login)
+		a.admin("ALTER ROLE " + login + " SET session_preload_libraries FROM CURRENT")
+		a.admin("ALTER ROLE " + login + " SET local_preload_libraries FROM CURRENT")
+	}
+	a.handOver(b)
+	shell(t, top, "pg_dumpall --roles-only | grep '^ALTER ROLE .* SET ' | psql -X -v ON_ERROR_STOP=1",
+		"PGHOST=@holdfast-"+b.host, "PGPORT="+b.port(), "PGUSER=postgres")
+}

@@ -22,6 +22,8 @@ const answerMax = 10 * time.Second
 const (
 	codeWrongPassword      = "28P01"
 	codeNoPermission       = "42501" // also for a file
+	codeNoResources        = "53000" // such as file descriptors
+	codeOutOfMemory        = "53200"
 	codeTooManyConnections = "53300"
 	codeLockNotAvailable   = "55P03"
 	codeQueryCanceled      = "57014"
@@ -29,6 +31,7 @@ const (
 	codeDataCorrupted      = "XX001"
 	codeIndexCorrupted     = "XX002"
 	classResources         = "53" // memory, space, descriptors and connections
+	classSystem            = "58" // errors of the operating system
 )
 
 func hasCode(err error, codes ...string) bool {
@@ -58,6 +61,8 @@ func sessionConfig(network, address, user, password string) (*pgconn.Config, err
 		return nil, err
 	}
 	cfg.Password = password
+	// A postmaster that cannot fork answers in plain text, which pgconn would take for a length of over 1 GiB.
+	cfg.MaxProtocolMessageBodyLen = 256 << 20
 	cfg.DialFunc = func(ctx context.Context, _, _ string) (net.Conn, error) { // pgconn knows no abstract sockets
 		return new(net.Dialer).DialContext(ctx, network, address)
 	}
@@ -73,6 +78,7 @@ func sessionConfig(network, address, user, password string) (*pgconn.Config, err
 		"standard_conforming_strings":   "on",
 		"password_encryption":           "scram-sha-256",
 		"client_encoding":               "UTF8",
+		"local_preload_libraries":       "",
 	}
 	return cfg, nil
 }
@@ -83,7 +89,6 @@ func (s *server) shield() map[string]string {
 	all := map[string]string{
 		"role":                      "none",
 		"session_preload_libraries": "",
-		"local_preload_libraries":   "",
 		"session_replication_role":  "replica", // most triggers do not fire
 		"idle_session_timeout":      "0",       // pg_rewind does not turn it off
 		"temp_file_limit":           "-1",
@@ -107,6 +112,8 @@ func connect(ctx context.Context, cfg *pgconn.Config) (*pgconn.PgConn, error) {
 	if refusal, ok := errors.AsType[*pgconn.PgError](err); ok {
 		err = refusal
 	} else if failure, ok := errors.AsType[*net.OpError](err); ok {
+		err = failure
+	} else if failure, ok := errors.AsType[noProcessError](err); ok {
 		err = failure
 	}
 	return nil, fmt.Errorf("cannot connect to postgres: %w", errors.Join(ctx.Err(), err))

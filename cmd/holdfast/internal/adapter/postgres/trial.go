@@ -155,6 +155,7 @@ func (t *trial) connect(ctx context.Context, user string, ended <-chan struct{})
 	if err != nil {
 		return nil, err
 	}
+	delete(cfg.RuntimeParams, "local_preload_libraries") // clients get the operator's value
 	for !chans.Closed(ended) {
 		conn, err := connect(ctx, cfg)
 		_, refused := errors.AsType[*pgconn.PgError](err)

@@ -18,6 +18,7 @@ func TestSettingsAreTried(t *testing.T) {
 	for settings, want := range map[string]string{
 		"shared_preload_libraries = missing":  `"missing"`,
 		"session_preload_libraries = missing": `"missing"`,
+		"local_preload_libraries = missing":   `plugins/missing"`,
 		"wal_sender_timeout = 5":              "with a unit",
 		"wal_receiver_timeout = 99":           "with a unit",
 		"ssl = on":                            "server.crt",

@@ -14,7 +14,7 @@ import (
 )
 
 // TestSessionsAreShielded: no setting, privilege or login trigger of the database keeps the adapter from its checks,
-// from a hand-over, or from connecting a replica.
+// from a hand-over, or from connecting and rewinding a replica.
 func TestSessionsAreShielded(t *testing.T) {
 	t.Parallel()
 	nodes := newTenant(t, "ab", "")
@@ -35,6 +35,13 @@ func TestSessionsAreShielded(t *testing.T) {
 	check(t, probe(t.Context(), cfg))
 	a.serve(b)
 	a.handOver(b)
+
+	a.seal()
+	check(t, b.Server.(*controller).server.exec(t.Context(), "CREATE TABLE public.lost (); CHECKPOINT"))
+	b.handOver(a)
+	if !strings.Contains(b.log(), "pg_rewind: Done") {
+		t.Error("the old primary was not rewound")
+	}
 }
 
 // TestUnknownErrorsCostNoPrimary: a primary whose catalog keeps the adapter out warns, and goes on serving.

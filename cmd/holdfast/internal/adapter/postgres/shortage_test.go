@@ -1,0 +1,104 @@
+//go:build e2e && linux
+
+package postgres
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// limit sets a soft limit of the postmaster, and returns a function that lifts it.
+func (n *node) limit(resource int, value uint64) (lift func()) {
+	n.t.Helper()
+	id := n.postmaster()
+	var old unix.Rlimit
+	check(n.t, unix.Prlimit(id, resource, nil, &old))
+	check(n.t, unix.Prlimit(id, resource, &unix.Rlimit{Cur: value, Max: old.Max}, nil))
+	return func() { check(n.t, unix.Prlimit(id, resource, &old, nil)) }
+}
+
+// keepServing fails the test if a step of the primary fails within a time.
+func (n *node) keepServing(replica *node, d time.Duration) {
+	n.t.Helper()
+	steps := time.NewTicker(200 * time.Millisecond)
+	defer steps.Stop()
+	for began := time.Now(); time.Since(began) < d; <-steps.C {
+		n.probeNow()
+		_, err := n.doWithin(patience, n.servingStep(replica))
+		check(n.t, err)
+	}
+}
+
+// TestShortageFailsOver: a primary stops leading if its machine keeps lacking what a new session needs.
+func TestShortageFailsOver(t *testing.T) {
+	t.Parallel()
+	resources := map[string]int{"processes": unix.RLIMIT_NPROC, "files": unix.RLIMIT_NOFILE, "memory": unix.RLIMIT_DATA}
+	for name, resource := range resources {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			nodes := newTenant(t, "ab", "")
+			a, b := nodes[0], nodes[1]
+			a.limit(resource, 3)
+			a.awaitRefusal(b)
+			a.handOver(b)
+			b.wantKept("1")
+		})
+	}
+}
+
+// TestSpikesCostNoPrimary: short shortages do not add up to a failover.
+func TestSpikesCostNoPrimary(t *testing.T) {
+	t.Parallel()
+	nodes := newTenant(t, "ab", "")
+	a, b := nodes[0], nodes[1]
+	for range 2 {
+		lift := a.limit(unix.RLIMIT_NPROC, 1)
+		a.keepServing(b, 8*time.Second)
+		lift()
+		a.keepServing(b, 2*time.Second)
+	}
+}
+
+// TestLockedCatalogIsNoShortage: a session that waits for a client's lock does not count against the machine.
+func TestLockedCatalogIsNoShortage(t *testing.T) {
+	t.Parallel()
+	a := newTenant(t, "ab", "")[0]
+	a.session("postgres", "BEGIN; LOCK pg_authid")
+	cfg, err := a.Server.(*controller).server.probeConfig()
+	check(t, err)
+	if err := probe(t.Context(), cfg); !isTimeout(err) || isShortage(err) {
+		t.Fatalf("the probe ends with %v", err)
+	}
+}
+
+// TestLostLibrary: a primary whose machine loses a library of the clients' sessions stops leading. Its successor has
+// never loaded that library, and only warns, so the database does not fail over for ever.
+func TestLostLibrary(t *testing.T) {
+	t.Parallel()
+	for _, source := range []string{"file", "database"} {
+		t.Run(source, func(t *testing.T) {
+			t.Parallel()
+			nodes := newTenant(t, "ab", "")
+			a, b := nodes[0], nodes[1]
+			library := a.file("Extra.so")
+			dir := a.admin("SELECT setting FROM pg_config WHERE name = 'PKGLIBDIR'")
+			check(t, os.Symlink(filepath.Join(dir, "auto_explain.so"), library))
+			if source == "file" {
+				nodes = newTenant(t, "ab", "session_preload_libraries = 'plpgsql, "+library+"'")
+				a, b = nodes[0], nodes[1]
+			} else {
+				a.admin("ALTER DATABASE postgres SET session_preload_libraries = plpgsql, " + literal(library))
+			}
+			a.keepServing(b, 3*time.Second)
+			check(t, os.Remove(library))
+			a.awaitRefusal(b)
+			a.handOver(b)
+			b.keepServing(a, 18*time.Second)
+			b.until(b.servingStep(a), warns("Extra.so"))
+		})
+	}
+}

@@ -277,6 +277,10 @@ func (t *tx) forgetSuperseded(c *placement.Chain, node placement.NodeID) {
 		if t.level >= feature.Adoption && (s.Verdict == CopyAdopt || !s.unrelated() || s.GivesWay) {
 			t.unlisted.delete(s)
 		}
+		if s.Interrupted {
+			t.unlisted.delete(s)
+			t.setForeign(c)
+		}
 	}
 }
 

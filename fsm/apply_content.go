@@ -65,7 +65,7 @@ func (t *tx) tryCommit(b *CommitContent, keep bool) Result {
 		c.Content = &placement.Content{Version: t.nextRevision(), SHA256: b.SHA256, Size: b.Size}
 		if t.level >= feature.Adoption {
 			t.endAdoption(c.ID)
-			c.Foreign = t.foreignNodes(c.ID)
+			t.setForeign(c)
 		}
 		t.refresh(c, stored)
 	} else if t.past.of(c.ID).search != 0 { // the client had the lost content

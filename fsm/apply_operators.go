@@ -143,7 +143,7 @@ func (t *tx) storeSpec(quota Size, old *placement.Chain, b *PutChain, spec place
 		t.noteAdopted(c, existing[0], b.From != "")
 	}
 	if t.level >= feature.Adoption && spec.Pool == "" {
-		c.Foreign = t.foreignNodes(c.ID)
+		t.setForeign(c)
 	}
 	t.putChain(c)
 	return Result{Created: old == nil, Chain: c}

@@ -309,7 +309,7 @@ func (t *tx) expireLease(b *ExpireLease) Result {
 func (t *tx) endLease(node placement.NodeID, process placement.Incarnation, why placement.Reason) {
 	for _, o := range t.owners.ownedBy(node, process) {
 		t.free(o, placement.KindExpire, why, false)
-		t.noteEnding(o, EndingAborted)
+		t.noteEnding(o, t.endingWithoutRelease(o))
 	}
 }
 

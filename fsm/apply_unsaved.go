@@ -19,8 +19,30 @@ type Ending string
 const (
 	EndingYielded Ending = "yielded" // the cluster asked for the chain, and the service finished in time
 	EndingStopped Ending = "stopped" // its node was stopping, and the service finished in time
-	EndingAborted Ending = "aborted" // it failed, gave up, or ran out of time
+	EndingAborted Ending = "aborted" // it was asked to yield, and failed or ran out of time
+	// EndingInterrupted says that the service ended unasked, or answered Yield in time by cancelling its work.
+	// Below level 15, it counts as EndingAborted.
+	EndingInterrupted Ending = "interrupted"
 )
+
+// endingWithoutRelease returns the ending of an owner whose lease is over. If a hand-over was under way, it has failed.
+func (t *tx) endingWithoutRelease(o *placement.Owner) Ending {
+	failed := true
+	switch o.Yielding {
+	case "", placement.YieldImpaired: // a crash also makes a node look impaired
+		failed = false
+	case placement.YieldCopyGone: // a crash also loses the copy
+		c := t.chain(o.Chain)
+		failed = c != nil && c.Holder(o.Node) != nil && !c.Holder(o.Node).Lost
+	case placement.YieldLeaving: // when all nodes stop, no leader is left to commit their releases
+		failed = t.node(o.Node).Draining()
+	default:
+	}
+	if failed {
+		return EndingAborted
+	}
+	return EndingInterrupted
+}
 
 // mayChangeInPlace reports whether nothing can show that another copy of c has all that the one on node has.
 func (t *tx) mayChangeInPlace(c *placement.Chain, node placement.NodeID) bool {
@@ -38,6 +60,8 @@ func (t *tx) noteEnding(o *placement.Owner, ending Ending) {
 	}
 	c := old.Clone()
 	h := c.Holder(o.Node)
+	// A later crash does not make the writes of a failed hand-over worth less.
+	failed := ending == EndingAborted || (h.Unsaved && !h.Interrupted)
 	switch ending {
 	case "":
 	case EndingYielded, EndingStopped:
@@ -47,10 +71,11 @@ func (t *tx) noteEnding(o *placement.Owner, ending Ending) {
 	default:
 		h.Unsaved = true
 	}
+	h.Interrupted = h.Unsaved && !failed && t.level >= feature.GiveWay
 	switch {
 	case h.Unsaved && h.Phase == placement.Dropping:
 		t.putChain(c)
-	case h.Unsaved != old.Holder(o.Node).Unsaved:
+	case *h != *old.Holder(o.Node):
 		t.setChain(c) // the change of the owner has just given it a revision
 	}
 }
@@ -82,10 +107,10 @@ func (t *tx) keepUnsaved(c *placement.Chain, h *placement.Holder) bool {
 	}
 	t.unlisted.set(UnlistedCopy{
 		Node: h.Node, Chain: c.ID, Epoch: h.Epoch, SizeBytes: h.SizeBytes,
-		Verdict: CopyWait, Doubted: true, Expires: t.now.Add(t.config.DeleteGrace),
+		Verdict: CopyWait, Doubted: true, Expires: t.now.Add(t.config.DeleteGrace), Interrupted: h.Interrupted,
 	})
 	t.changed(Change{Revision: t.nextRevision(), Kind: ChangeNode, ID: string(h.Node)})
-	c.Foreign = t.foreignNodes(c.ID)
+	t.setForeign(c)
 	return true
 }
 
@@ -102,6 +127,7 @@ func reviewUnsaved(v *placement.View, x UnlistedCopy, now placement.Time) Unlist
 	switch {
 	case erasure.Allowed(erasure.Facts{Guarded: v.RestoreGuard != nil, Kept: needed, Released: now >= x.Expires}):
 		x.Verdict = CopyDiscard
+	case x.Interrupted: // the scheduler decides when it gives way
 	case h == nil: // otherwise its node is getting the new copy already
 		x.GivesWay = !needed && lacksTarget(v, c, x.Node)
 	}
@@ -140,7 +166,7 @@ func (s *state) sweepUnsaved() {
 		s.changed(Change{Revision: s.nextRevision(), Kind: ChangeNode, ID: string(x.Node)})
 		if c := s.withCopies(x.Chain); c != nil {
 			c = c.Clone()
-			c.Foreign = s.foreignNodes(c.ID)
+			s.setForeign(c)
 			s.putChain(c)
 		}
 	}

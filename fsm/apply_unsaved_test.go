@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -186,5 +187,89 @@ func TestS38UnsavedCopyOutweighsAThirdCopy(t *testing.T) {
 	r.pass(time.Second)
 	if r.m.View().EligibleTarget(r.is("x"), "a").OK() {
 		t.Error("a may get the third copy")
+	}
+}
+
+// From level 15, the node of a kept copy may get a new one unless a hand-over has failed. That outlasts snapshots and
+// inventories.
+func TestS38InterruptedCopy(t *testing.T) {
+	crash := func(r *rig) { r.do(&ExpireLease{r.m.View().Owner("x").Incarnation}) }
+	crashAfter := func(cause placement.YieldCause) func(*rig) {
+		return func(r *rig) {
+			r.do(&HandOver{"x", "c", cause})
+			crash(r)
+		}
+	}
+	ends := func(endings ...Ending) func(*rig) {
+		return func(r *rig) {
+			r.releases(endings[0])
+			for _, ending := range endings[1:] {
+				r.grants("a", "x")
+				r.releases(ending)
+			}
+		}
+	}
+	for name, c := range map[string]struct {
+		end  func(*rig)
+		open bool
+	}{
+		"crash":                 {crash, true},
+		"crash in a hand-over":  {crashAfter(placement.YieldOperator), false},
+		"stop without a leader": {crashAfter(placement.YieldLeaving), true},
+		"stop during a move":    {ends(EndingStopped), true},
+		"canceled":              {ends(EndingInterrupted, ""), true},
+		"failed, then canceled": {ends(EndingAborted, EndingInterrupted), false},
+		"canceled, then failed": {ends(EndingInterrupted, EndingAborted), false},
+	} {
+		for _, level := range []int{feature.Unsaved, feature.GiveWay} {
+			r := newRigAt(t, level, "a", "b", "c")
+			r.serves("a", "run-1", 0)
+			r.serves("b", "run-1", 0)
+			r.serves("c", "run-1", 0)
+			reload := func() {
+				if err := r.m.Restore(bytes.NewReader(r.bytes())); err != nil {
+					t.Fatal(err)
+				}
+			}
+			r.owned("x", "a", "c")
+			r.grants("a", "x")
+			r.do(r.move(placement.CauseBalance, "x", "a", "b"))
+			old := placement.ReportItem{Chain: "x", Epoch: r.holder("x", "a").Epoch, Phase: placement.ReportReady}
+			c.end(r)
+			reload()
+			r.ready("x", "b")
+			r.inventory("a", old)
+			reload()
+			r.keeps(true)
+			if got := r.m.View().EligibleTarget(r.is("x"), "a").OK(); got != (c.open && level == feature.GiveWay) {
+				t.Errorf("%s, level %d: a may get a copy: %t", name, level, got)
+			}
+		}
+	}
+}
+
+// An interrupted copy gives way only to a live one, and is listed until that has replaced it.
+func TestS38InterruptedCopyIsReplaced(t *testing.T) {
+	interrupted := func() *rig {
+		r := leaving(t, "a", "b")
+		r.releases(EndingInterrupted)
+		r.ready("x", "b")
+		r.do(NewPutChain("x", placement.Spec{Desired: 2, Owned: true}))
+		return r
+	}
+	r := interrupted()
+	r.loses("b")
+	if r.m.View().EligibleTarget(r.is("x"), "a").OK() {
+		t.Error("a may get a copy although none is live")
+	}
+
+	r = interrupted()
+	r.do(r.assign("x", "a"))
+	if r.m.View().OrphanCount() != 1 {
+		t.Error("the copy is not listed while its node pulls")
+	}
+	r.ready("x", "a")
+	if c := r.is("x"); r.m.View().OrphanCount()+len(c.Foreign)+len(c.LastResort) != 0 {
+		t.Errorf("the replaced copy is still listed: %+v", c)
 	}
 }

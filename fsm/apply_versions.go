@@ -257,7 +257,7 @@ func (t *tx) undeleteChain(b *UndeleteChain) Result {
 		t.confirmDiscards(c.ID)
 		t.forgetTombstone(c.ID)
 	}
-	c.Foreign = t.foreignNodes(c.ID)
+	t.setForeign(c)
 	t.putChain(c)
 	t.putPast(p)
 	return Result{Created: true, Chain: t.chain(c.ID)}
@@ -351,7 +351,8 @@ func (t *tx) switchTo(p *past, c *placement.Chain, v Version) {
 			h.SHA256 = "" // p says whether the node still has it
 		}
 	}
-	c.Foreign, c.AwaitsContent = t.foreignNodes(c.ID), false
+	t.setForeign(c)
+	c.AwaitsContent = false
 	c.Quarantine, c.Failures, c.Backoffs = nil, 0, nil // they concern another content
 	t.fenceOwner(p)
 }

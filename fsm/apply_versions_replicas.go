@@ -144,7 +144,7 @@ func (t *tx) takeData(c *placement.Chain, v Version) {
 	t.takeUnlisted(c.ID, v.Data)
 	c.Holders = nil
 	c.Moves = nil
-	c.Foreign = t.foreignNodes(c.ID)
+	t.setForeign(c)
 	for _, at := range v.Copies {
 		if r.Doubted || r.Member(at.Node) != nil {
 			t.addFoundHolder(c, at.Node)

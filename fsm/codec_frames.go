@@ -51,7 +51,8 @@ const (
 	markPhase = 3
 	markLost  = 1 << (iota + 1)
 	markUnconfirmed
-	markUnsaved // level 14
+	markUnsaved     // level 14
+	markInterrupted // level 15
 )
 
 // frame is a frame being encoded.
@@ -122,6 +123,9 @@ func (f *frame) add(c *placement.Chain) {
 		}
 		if h.Unsaved {
 			marks |= markUnsaved
+		}
+		if h.Interrupted {
+			marks |= markInterrupted
 		}
 		f.number(tableIndex(h.Node, f.nodes, &f.Nodes), tableIndex(h.Source, f.nodes, &f.Nodes), tableIndex(h.SHA256, f.hashes, &f.Hashes),
 			uint64(h.Epoch), signed(h.Since), signed(h.SizeBytes), marks)
@@ -219,7 +223,9 @@ func (f *frameReader) holder() placement.Holder {
 	marks := f.number()
 	h.Phase, h.Lost, h.Unconfirmed = placement.Phase(marks&markPhase), marks&markLost != 0, marks&markUnconfirmed != 0
 	h.Unsaved = marks&markUnsaved != 0
-	f.bad = f.bad || h.Phase == 0 || (!f.lenient && marks > markPhase|markLost|markUnconfirmed|markUnsaved)
+	h.Interrupted = marks&markInterrupted != 0
+	const known = markPhase | markLost | markUnconfirmed | markUnsaved | markInterrupted
+	f.bad = f.bad || h.Phase == 0 || (!f.lenient && marks > known)
 	return h
 }
 

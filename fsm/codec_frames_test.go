@@ -107,7 +107,7 @@ func TestFramesAreReadStrictly(t *testing.T) {
 		"source":                  func(_ *frameRecord, n []uint64) []uint64 { n[node+perHolder+1] = 1 << 60; return n },
 		"holder's hash":           func(_ *frameRecord, n []uint64) []uint64 { n[holderHash] = 3; return n },
 		"marks":                   func(_ *frameRecord, n []uint64) []uint64 { n[chainMarks] |= 8; return n },
-		"holder marks":            func(_ *frameRecord, n []uint64) []uint64 { n[holderMarks] |= 32; return n },
+		"holder marks":            func(_ *frameRecord, n []uint64) []uint64 { n[holderMarks] |= 64; return n },
 		"phase":                   func(_ *frameRecord, n []uint64) []uint64 { n[holderMarks] &^= 3; return n },
 		"more holders":            func(_ *frameRecord, n []uint64) []uint64 { n[holders]++; return n },
 		"many holders":            func(_ *frameRecord, n []uint64) []uint64 { n[holders] = 1 << 50; return n },

@@ -253,7 +253,7 @@ func (s *loader) load(kind recordKind, body []byte) error {
 func (s *loader) loadUnlisted(x UnlistedCopy) {
 	s.unlisted.set(x)
 	if c := s.withCopies(x.Chain); c != nil && s.level >= feature.Adoption {
-		c.Foreign = s.foreignNodes(c.ID) // this state is not shared yet
+		s.setForeign(c) // this state is not shared yet
 	}
 }
 

@@ -22,6 +22,7 @@ type holderRecord struct {
 	Lost        bool             `cbor:"4,keyasint,omitempty"`
 	Unconfirmed bool             `cbor:"5,keyasint,omitempty"`
 	Unsaved     bool             `cbor:"10,keyasint,omitempty"` // level 14
+	Interrupted bool             `cbor:"11,keyasint,omitempty"` // level 15
 	Since       placement.Time   `cbor:"6,keyasint,omitempty"`
 	Source      placement.NodeID `cbor:"7,keyasint,omitempty"`
 	SHA256      string           `cbor:"8,keyasint,omitempty"`
@@ -91,6 +92,7 @@ type chainRecord struct {
 	Foreign        []placement.NodeID   `cbor:"17,keyasint,omitempty"`
 	PinnedUntil    placement.Time       `cbor:"18,keyasint,omitempty"` // level 3
 	Key            string               `cbor:"19,keyasint,omitempty"` // level 10
+	LastResort     []placement.NodeID   `cbor:"20,keyasint,omitempty"` // level 15
 }
 
 func chainToRecord(c *placement.Chain) chainRecord {
@@ -102,7 +104,7 @@ func chainToRecord(c *placement.Chain) chainRecord {
 		convert(c.Backoffs, func(b placement.Backoff) backoffRecord { return backoffRecord(b) }),
 		(*quarantineRecord)(c.Quarantine),
 		convert(c.ReturnBans, func(d placement.ReturnBan) returnBanRecord { return returnBanRecord(d) }),
-		c.AwaitsContent, c.Foreign, c.PinnedUntil, c.Key,
+		c.AwaitsContent, c.Foreign, c.PinnedUntil, c.Key, c.LastResort,
 	}
 }
 
@@ -118,6 +120,7 @@ func (r *chainRecord) chain() *placement.Chain {
 		Quarantine:    (*placement.Quarantine)(r.Quarantine),
 		ReturnBans:    convert(r.ReturnBans, func(d returnBanRecord) placement.ReturnBan { return placement.ReturnBan(d) }),
 		AwaitsContent: r.AwaitsContent, Foreign: r.Foreign, PinnedUntil: r.PinnedUntil, Key: r.Key,
+		LastResort: r.LastResort,
 	}
 }
 
@@ -294,6 +297,8 @@ type unlistedRecord struct {
 
 	Expires  placement.Time `cbor:"13,keyasint,omitempty"` // this and the following: level 14
 	GivesWay bool           `cbor:"14,keyasint,omitempty"`
+
+	Interrupted bool `cbor:"15,keyasint,omitempty"` // level 15
 }
 
 type tombstoneRecord struct {

@@ -87,7 +87,7 @@ func TestEntriesAreWrittenAndRead(t *testing.T) {
 	}
 	diff := cmp.Diff(entries, back, cmpopts.EquateEmpty(), cmpopts.IgnoreUnexported(Entry{}),
 		cmpopts.IgnoreFields(placement.Decision{}, "ChainRevision", "Move", "Mode", "Forced"),
-		cmpopts.IgnoreFields(placement.Chain{}, "Foreign"))
+		cmpopts.IgnoreFields(placement.Chain{}, "Foreign", "LastResort"))
 	if diff != "" {
 		t.Errorf("entries (-written +read):\n%s", diff)
 	}

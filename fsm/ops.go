@@ -292,6 +292,8 @@ type UnlistedCopy struct {
 	// also Doubted. Level 14.
 	Expires  placement.Time
 	GivesWay bool // its node may get a new copy of the chain before that, because no other node could
+	// Interrupted is that of the [placement.Holder]. Its node is in [placement.Chain].LastResort. Level 15.
+	Interrupted bool
 }
 
 // Tombstone records a deleted chain.

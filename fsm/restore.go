@@ -203,6 +203,7 @@ func (s *state) rewriteChains() {
 	for _, old := range all {
 		c := old.Clone()
 		c.Moves, c.LastRebalance, c.LastDecision, c.ReturnBans, c.Foreign, c.AwaitsContent = nil, s.now, 0, nil, nil, false
+		c.LastResort = nil
 		var kept []placement.Holder
 		for _, h := range c.Holders {
 			// A copy of a database that its node may be deleting must not become a member again.

@@ -166,6 +166,7 @@ func (t *tx) answerUnlisted(b *placement.Report, held []placement.ReportItem, n 
 			old = k.Verdict
 			s.Expires = k.Expires
 			s.GivesWay = k.GivesWay
+			s.Interrupted = k.Interrupted
 			s.Purged = k.Purged || (old == CopyDiscard && k.Origin == "" && s.Origin != "")
 		}
 		c, e := t.chain(s.Chain), t.evidence()
@@ -236,10 +237,22 @@ func (t *tx) updateForeign(id placement.ChainID) {
 	if old == nil || t.level < feature.Adoption {
 		return
 	}
-	if nodes := t.foreignNodes(id); !slices.Equal(nodes, old.Foreign) {
-		c := old.Clone()
-		c.Foreign = nodes
-		t.putChain(c)
+	c := *old
+	t.setForeign(&c)
+	if !slices.Equal(c.Foreign, old.Foreign) || !slices.Equal(c.LastResort, old.LastResort) {
+		t.putChain(c.Clone())
+	}
+}
+
+// setForeign derives Foreign and LastResort of c, a writable clone, from the unlisted copies.
+func (s *state) setForeign(c *placement.Chain) {
+	c.Foreign = s.foreignNodes(c.ID)
+	c.LastResort = nil
+	stays := func(x UnlistedCopy) bool { return x.unrelated() && !x.Interrupted }
+	for _, node := range c.Foreign {
+		if !slices.ContainsFunc(s.unlisted.on(node, c.ID), stays) {
+			c.LastResort = append(c.LastResort, node)
+		}
 	}
 }
 

@@ -26,5 +26,6 @@ type Ownership struct {
 // Own alone suits a service without local data. Add a [Runner] for data that does not change. For
 // data that changes, use an [Adapter] instead: with a Runner, a move loses the writes since Pull.
 // If you send those yourself at Yield, return nil only when they have arrived. After any other end,
-// the old copy is kept for delete_grace (docs/internals/rules.md#s38).
+// the old copy is kept for delete_grace (docs/internals/rules.md#s38). If a save has failed, return
+// another error than [context.Canceled], which lets a later move replace that copy.
 type Own func(ctx context.Context, o Ownership) error

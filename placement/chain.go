@@ -44,6 +44,7 @@ type Holder struct {
 	Lost        bool   // out of reach for the repair delay, but not removed (docs/internals/rules.md#s1)
 	Unconfirmed bool   // not in an inventory of the node's current incarnation yet (docs/internals/rules.md#s2)
 	Unsaved     bool   // its node has owned the chain, and not yielded cleanly (docs/internals/rules.md#s38)
+	Interrupted bool   // it is Unsaved, although no hand-over has failed
 	Since       Time   // when Phase or Unconfirmed was last set
 	Source      NodeID // node to pull from; "" for the chain's first copy
 	SHA256      string // of the copy's content, "" without content
@@ -139,18 +140,23 @@ type Chain struct {
 	ReturnBans     []ReturnBan // nodes to which balance may not move copies back yet
 	LastDecision   Revision    // revision of its last decision record, 0 = none
 	EverReady      bool        // it has had a ready copy, so none may be made from nothing again (docs/internals/rules.md#s1)
-	Failures       int32       // consecutive failed targets
-	Content        *Content
-	Backoffs       []Backoff
-	Quarantine     *Quarantine
-	PinnedUntil    Time // balance leaves the chain alone before; Never = an operator did not pin it for a time
+
 	// AwaitsContent says that a client is about to write new content while copies are
 	// missing. Holders are then assigned without a source, and wait for the client's bytes.
 	AwaitsContent bool
+
+	Failures    int32 // consecutive failed targets
+	Content     *Content
+	Backoffs    []Backoff
+	Quarantine  *Quarantine
+	PinnedUntil Time // balance leaves the chain alone before; Never = an operator did not pin it for a time
 	// Foreign lists the nodes with a copy that this cluster neither made nor adopted, in
 	// order. The copy is kept; see [View.Occupied]. The slice is immutable.
 	Foreign []NodeID
-	Key     string // for which a pool has created the chain on demand; level 10
+	// LastResort lists the nodes of Foreign whose copy gives way to a move or repair that has no other suitable
+	// target (docs/internals/rules.md#s38). The slice is immutable.
+	LastResort []NodeID
+	Key        string // for which a pool has created the chain on demand; level 10
 }
 
 // Holder returns the holder on node, or nil.

@@ -101,6 +101,9 @@ func (v *View) ReadyAtOnce(c *Chain, node NodeID) bool {
 // Occupied reports whether n gets no copy of c, because it has other data under that id. The built-in store can
 // keep both, so it waits only while the chain may yet adopt that data (docs/internals/rules.md#s38).
 func (v *View) Occupied(c *Chain, n *Node) bool {
+	if slices.Contains(c.LastResort, n.ID) && v.LiveCount(c) > 0 {
+		return false // only the scheduler knows whether another node is suitable
+	}
 	both := v.FeatureLevel >= feature.Steady && c.EverReady && n.EmptyReady()
 	return slices.Contains(c.Foreign, n.ID) && !both
 }

@@ -59,6 +59,9 @@ func (p *pass) targetText(c *placement.Chain, w targetQuery) gateText {
 		if p.ignores(c, id) || v.Code == placement.AlreadyHolder {
 			return true
 		}
+		if v.OK() && w.cause != placement.CauseBalance && p.spares(c, w, id) {
+			v = placement.Refuse(placement.IneligibleTarget, "keeps an unsaved copy, and another node is suitable")
+		}
 		if v.OK() {
 			list.text, list.value = fmt.Sprintf("node %s can take the copy", id), "node "+string(id)
 			return false

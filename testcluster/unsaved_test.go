@@ -3,6 +3,7 @@ package testcluster_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"testing"
@@ -103,5 +104,41 @@ func drainWithFault(t *testing.T, fault string) {
 		must(c.Client().Uncordon(t.Context(), string(c.ID(old)), "test"))
 		must(c.Client().Drain(t.Context(), string(c.ID(3-old)), 0, "test"))
 		awaitDrained(3 - old)
+	}
+}
+
+// S38: after a drain, a low score sends a chain back to the node with its kept copy, unless the hand-over has failed.
+func TestKeptCopyGivesWayToEviction(t *testing.T) {
+	t.Parallel()
+	for _, ending := range []error{fmt.Errorf("serve: %w", context.Canceled), errors.New("cannot save")} {
+		synctest.Test(t, func(t *testing.T) {
+			var runners [3]inPlace
+			c := testcluster.Start(t, testcluster.Options{Nodes: 2, Config: func(i int, cfg *agent.Config) {
+				cfg.Scorer = nil
+				cfg.Runner = &runners[i]
+				cfg.Own = func(ctx context.Context, o holder.Ownership) error {
+					obey(ctx, o)
+					return ending
+				}
+			}})
+			must := func(_ any, err error) {
+				t.Helper()
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+			must(c.Client().PatchConfig(t.Context(), map[string]any{"cooldown": "1s"}))
+			must(c.Client().PutChain(t.Context(), "a", api.Spec{Desired: new(1), Owned: new(true)}))
+			old := c.WaitOwner("a")
+			must(c.Client().Drain(t.Context(), string(c.ID(old)), 0, "test"))
+			c.WaitFor("the kept copy", time.Minute, func() bool { return c.View(old).OrphanCount() == 1 })
+			must(c.Client().Uncordon(t.Context(), string(c.ID(old)), "test"))
+			rows := []api.ScoreRow{{Chain: "*", Node: string(c.ID(3 - old))}}
+			must(c.Client().PutScores(t.Context(), "heat", rows, time.Hour))
+			c.Advance(time.Minute)
+			if back := c.Owner("a") == old; back != errors.Is(ending, context.Canceled) {
+				t.Errorf("after %q, the chain has returned: %t", ending, back)
+			}
+		})
 	}
 }

@@ -2,6 +2,7 @@ package supervise
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -72,10 +73,14 @@ func (d *Desk) Own(ctx context.Context, o holder.Ownership) error {
 	for yield := o.Yield; ; {
 		select {
 		case <-own.over:
-			if yield == nil && !own.saved {
-				return context.Canceled // nil would count as a clean hand-over
+			switch {
+			case yield != nil || own.saved:
+				return nil
+			case own.by == nil:
+				return context.Canceled // no process knew of the chain; nil would count as a clean hand-over
 			}
-			return nil
+			// The second error makes it a failed hand-over (docs/internals/rules.md#s38).
+			return errors.Join(context.Canceled, errors.New("the program has not released the chain"))
 		case <-yield:
 			yield = nil
 			d.mu.Lock()

@@ -255,3 +255,24 @@ func TestYield(t *testing.T) {
 		}
 	})
 }
+
+// A program that ends during a hand-over has failed it, unless it never knew of the chain.
+func TestDeskReportsFailedHandOver(t *testing.T) {
+	for _, knew := range []bool{false, true} {
+		inOffice(t, func(t *testing.T, o *office) {
+			yield := make(chan struct{})
+			result := make(chan error, 1)
+			go func() { result <- o.desk.Own(t.Context(), holder.Ownership{Chain: "c", Token: 7, Yield: yield}) }()
+			synctest.Wait()
+			if knew {
+				o.ask(first, 0)
+			}
+			close(yield)
+			synctest.Wait()
+			o.desk.Ended()
+			if err := <-result; err == nil || (err.Error() != context.Canceled.Error()) != knew {
+				t.Errorf("the program knew of the chain: %t; Own returns %v", knew, err)
+			}
+		})
+	}
+}

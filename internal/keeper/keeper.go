@@ -354,6 +354,7 @@ func (k *Keeper) hasReturned(p *pair, err error) {
 		r.Worked = &a.Worked
 	}
 	lapsed := errors.Is(err, ErrLapsed)
+	canceled := onlyCanceled(err)
 	succeeded := err == nil
 	if succeeded {
 		err = ErrUnasked
@@ -363,6 +364,7 @@ func (k *Keeper) hasReturned(p *pair, err error) {
 	defer k.mu.Unlock()
 	r.Failed = p.live && !p.asked
 	r.Finished = succeeded && p.asked && k.owned(p.Chain) == p
+	r.Interrupted = canceled && k.owned(p.Chain) == p
 	switch {
 	case r.Idle:
 	case !r.Failed:
@@ -387,6 +389,20 @@ func (k *Keeper) hasReturned(p *pair, err error) {
 	}
 }
 
+// onlyCanceled reports whether err is or wraps [context.Canceled], and is joined with no other error. A service that
+// returns errors.Join(ctx.Err(), save()) may have failed to save.
+func onlyCanceled(err error) bool {
+	var joined interface{ Unwrap() []error }
+	if errors.As(err, &joined) {
+		for _, part := range joined.Unwrap() {
+			if !onlyCanceled(part) {
+				return false
+			}
+		}
+	}
+	return errors.Is(err, context.Canceled)
+}
+
 // finish ends the context of a call.
 func (k *Keeper) finish(p *pair) {
 	p.live, k.over[p] = false, k.now()
@@ -402,6 +418,7 @@ func (k *Keeper) release(p *pair, r Release) {
 		p.released, r.Chain, r.Token = true, p.Chain, p.Token
 		r.Started = p.cancel != nil
 		r.Stopped = p.stopped
+		r.Interrupted = r.Interrupted || (r.Started && !p.asked)
 		k.cfg.Session.Release(r)
 	}
 }

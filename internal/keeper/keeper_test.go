@@ -3,6 +3,7 @@ package keeper
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"slices"
 	"sync"
@@ -116,6 +117,7 @@ func (r *rig) gaveBack(want ...Release) {
 	for i := range r.released {
 		x := &r.released[i]
 		x.Started, x.Finished, x.Stopped = false, false, false
+		x.Interrupted = false
 	}
 	if !slices.Equal(r.released, want) {
 		r.t.Errorf("after %v: gave back %+v, want %+v", time.Since(r.began), r.released, want)
@@ -336,6 +338,37 @@ func TestEndings(t *testing.T) {
 			}
 			synctest.Wait()
 			if got := r.released[0]; got.Started != c.started || got.Finished != c.finished {
+				t.Errorf("%s: %+v", name, got)
+			}
+		})
+	}
+}
+
+// A call is interrupted if it ends unasked, or answers Yield in time with nothing but a cancellation.
+func TestInterruptedEndings(t *testing.T) {
+	full := errors.New("disk full")
+	for name, c := range map[string]struct {
+		then  Grant
+		takes time.Duration
+		err   error
+		want  bool
+	}{
+		"canceled":     {yield(1), time.Second, context.Canceled, true},
+		"wrapped":      {yield(1), time.Second, fmt.Errorf("serve: %w", context.Canceled), true},
+		"joined alone": {yield(1), time.Second, errors.Join(context.Canceled, nil), true},
+		"unasked":      {grant(1), time.Second, full, true},
+		"joined":       {yield(1), time.Second, fmt.Errorf("serve: %w", errors.Join(context.Canceled, full)), false},
+		"late":         {yield(1), time.Minute, context.Canceled, false},
+		"timeout":      {yield(1), time.Second, context.DeadlineExceeded, false},
+		"clean":        {yield(1), time.Second, nil, false},
+	} {
+		inBubble(t, time.Hour, func(r *rig) {
+			r.tell(time.Hour, grant(1))
+			r.tell(time.Hour, c.then)
+			time.Sleep(c.takes)
+			r.call(1).returns <- c.err
+			synctest.Wait()
+			if got := r.released[0]; got.Interrupted != c.want {
 				t.Errorf("%s: %+v", name, got)
 			}
 		})

@@ -71,4 +71,7 @@ type Release struct {
 	Started  bool // Own was called
 	Finished bool // it has returned nil after Yield, and before the end of its context
 	Stopped  bool // Yield was closed because the process stops, before the cluster asked for the chain
+	// Interrupted says that Own has neither finished nor failed a hand-over: it has ended before Yield, or has
+	// returned [context.Canceled] in time.
+	Interrupted bool
 }

@@ -26,6 +26,8 @@ func (s *Session) ending(r keeper.Release) fsm.Ending {
 	switch {
 	case !r.Started || s.seen.Load().FeatureLevel < feature.Unsaved:
 		return ""
+	case r.Interrupted && s.seen.Load().FeatureLevel >= feature.GiveWay:
+		return fsm.EndingInterrupted
 	case !r.Finished:
 		return fsm.EndingAborted
 	case r.Stopped:

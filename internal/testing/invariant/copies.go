@@ -130,6 +130,18 @@ func (s *step) keptUnsaved(id placement.ChainID, h *placement.Holder) (kept bool
 	return kept
 }
 
+// mustKeep reports whether node had an unsaved copy of a chain that no new copy may replace.
+func (s *step) mustKeep(id placement.ChainID, node placement.NodeID) (must bool) {
+	s.before.UnlistedCopies(node, func(x fsm.UnlistedCopy) bool {
+		if x.Chain == id && x.Expires > s.after.Now && x.Unadopted() && !x.GivesWay {
+			alive, _, _ := count(s.before, s.before.Chain(id))
+			must = !x.Interrupted || alive == 0
+		}
+		return !must
+	})
+	return must
+}
+
 // readyAtOnce reports whether h is a copy without bytes on a node that needs no task for
 // it. It counts when it is new, or when the node's current process reports its inventory.
 func (s *step) readyAtOnce(a *placement.Chain, old, h *placement.Holder) bool {

@@ -93,6 +93,9 @@ func (s *step) target(d placement.Decision) error {
 	if own := foreignOn(s.before, d.To, d.Chain); len(own) > 0 && !both {
 		return fmt.Errorf("existing-data: chain %s is assigned to node %s, which has unadopted data of it: %+v", d.Chain, d.To, own)
 	}
+	if s.mustKeep(d.Chain, d.To) && !both {
+		return fmt.Errorf("existing-data: chain %s is assigned to node %s, which keeps an unsaved copy", d.Chain, d.To)
+	}
 	if u := s.after.Usage(d.To); n.CapacityBytes > 0 && u.ReservedBytes > 0 && u.UsedBytes+u.ReservedBytes > n.CapacityBytes {
 		return fmt.Errorf("capacity: node %s is over capacity: %d bytes used and %d reserved of %d", d.To, u.UsedBytes, u.ReservedBytes, n.CapacityBytes)
 	}

@@ -139,6 +139,13 @@ func (n *node) giveBack(id placement.ChainID, token placement.Token, gaveUp bool
 		if c.asked && w.now >= c.ends {
 			release.Ending = fsm.EndingYielded
 		}
+		switch {
+		case n.view.FeatureLevel < feature.GiveWay:
+		case !c.asked, w.chance("hand-over canceled", 5):
+			release.Ending = fsm.EndingInterrupted
+		case w.chance("hand-over failed", 5):
+			release.Ending = fsm.EndingAborted
+		}
 	}
 	delete(n.service.calls, id)
 	n.service.used[id] = token

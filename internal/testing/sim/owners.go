@@ -143,7 +143,7 @@ func (n *node) giveBack(id placement.ChainID, token placement.Token, gaveUp bool
 		case n.view.FeatureLevel < feature.GiveWay:
 		case !c.asked, w.chance("hand-over canceled", 5):
 			release.Ending = fsm.EndingInterrupted
-		case w.chance("hand-over failed", 5):
+		case w.chance("hand-over failed", 2):
 			release.Ending = fsm.EndingAborted
 		}
 	}

@@ -16,6 +16,9 @@ type PoolFacts struct {
 	// Never. Uneven says that a worker is then far from its share (docs/internals/rules.md#w7).
 	Arrived placement.Time
 	Uneven  bool
+
+	// Starting has the chains that may yet fail to start, in ascending order. Their load moves no chain.
+	Starting []placement.ChainID
 }
 
 func (in *Input) poolFacts(id placement.PoolID) *PoolFacts {

@@ -23,7 +23,8 @@ type projection struct {
 	specs  map[*placement.Spec]*placement.Spec
 	uses   placement.Resources // of each chain; nil = no worker has a maximum
 
-	earlier map[ChainID]bool // see findEarlier
+	earlier  map[ChainID]bool // see findEarlier
+	starting map[NodeID]int64 // the load of the starting chains
 }
 
 // resourceChains is the named resource that stands for a worker's maximum of chains.
@@ -46,6 +47,7 @@ func project(in *Input, id placement.PoolID, facts *PoolFacts) *projection {
 	x.addWorkers()
 	x.findEarlier(in)
 	x.addChains()
+	x.weighStarting()
 	return x
 }
 

@@ -84,6 +84,9 @@ func (r *ruling) outlastsHandOvers() bool {
 }
 
 func (r *ruling) lastingText() gateText {
+	if r.p.pool != nil {
+		return gateText{text: whyStarting}
+	}
 	if r.to == "" {
 		text := fmt.Sprintf("node %s first hands over chains that it owns, which lowers its load without a copy", r.from)
 		return gateText{text: text, change: "these hand-overs are done"}

@@ -16,6 +16,7 @@ const (
 	// tolerance is the part of a worker's measured load that a hand-over must gain. It keeps noise from
 	// moving chains.
 	tolerance = 0.15
+	rounding  = 1e-12 // by which equal prices may differ
 )
 
 // Reasons why a chain stays with its owner.
@@ -23,7 +24,7 @@ const (
 	whyFrozen   = "the cluster is frozen, so nothing is handed over"
 	whyBraked   = "the brake is engaged, so nothing is handed over"
 	whySettling = "workers of the pool are starting or stopping, and balance waits for that to end"
-	whyOutage   = "several chains fail on more than one worker, and balance waits for that to end"
+	whyOutage   = "several chains fail to start, so balance waits until a chain that has moved runs"
 	whyBudget   = "as many hand-overs are open as the pool allows"
 	whyNoTaker  = "no other worker can take it now"
 	whySilent   = "its owner has not renewed its lease lately, and keeps it until that expires"
@@ -41,10 +42,14 @@ func (p *Pool) budget() int { return max(p.all.chains/budgetShare, budgetMin) }
 
 // keeps returns the price of a chain of a class on the worker that owns it, less what may be noise. The chain
 // should go only where its price is lower. That makes the pool more even, so no chain moves back while loads
-// stay the same. Chains that are starting count only against a worker that would get the chain.
+// stay the same. Chains that are starting do not count.
 func (p *Pool) keeps(w *worker, k *class) float64 {
 	return (p.weigh(w.runs)-tolerance*w.runs.load)/w.size + p.surcharge(w, k)
 }
+
+// startingFill returns the part of a worker's fill that is due to starting chains. As far as both workers of a
+// hand-over have such chains, these cancel out: many broken or short ones would otherwise make each taker seem full.
+func (p *Pool) startingFill(w *worker) float64 { return (p.weigh(w.owns) - p.weigh(w.runs)) / w.size }
 
 // halted returns why no chain of the pool is handed over now, or "".
 func (p *Pool) halted(v *placement.View, now placement.Time) string {
@@ -66,7 +71,7 @@ func (p *Pool) Paused(v *placement.View, now placement.Time) string {
 		return halted
 	case p.roster.filling != placement.Never || p.roster.settling(p.live < len(p.workers), now):
 		return whySettling
-	case p.outage.lasts(now):
+	case p.awaitsTrialMove(now):
 		return whyOutage
 	case p.open >= p.budget():
 		return whyBudget
@@ -80,7 +85,7 @@ func (p *Pool) cheaper(c *chain) (*worker, string) {
 	switch {
 	case to == nil:
 		return nil, whyNoTaker
-	case to == c.at || p.keeps(c.at, c.class) <= price:
+	case to == c.at || p.keeps(c.at, c.class)+min(p.startingFill(c.at), p.startingFill(to)) <= price*(1+rounding):
 		return nil, whyEven
 	}
 	return to, whyDue
@@ -123,6 +128,7 @@ func (m *moves) add(c *chain, to *worker, cause placement.YieldCause) {
 	if cause == placement.YieldBalance {
 		next.state = balancing
 	}
+	m.pool.watchMove(m.view.Owner(c.id), to.state.Node(), m.now)
 	m.pool.index.choose(next)
 	m.list = append(m.list, &fsm.HandOver{Chain: c.id, To: to.state.Node(), Cause: cause})
 }
@@ -294,14 +300,12 @@ func (w *worker) awaitsTrial(now placement.Time) bool {
 func (m *moves) tryNewcomers() {
 	p := m.pool
 	id, _, _ := p.fills.Highest()
-	failed := p.index.chains[p.outage.chain] // under a bad release, it runs again on an old worker
-	futile := p.outage.lasts(m.now) && (failed.at == nil || failed.starting)
-	if futile || p.workers[id].owns.chains < 2 || m.now.Sub(p.roster.lastJoin) >= tryUntil {
+	if p.workers[id].owns.chains < 2 || m.now.Sub(p.roster.lastJoin) >= tryUntil {
 		return
 	}
 	for _, id := range p.fills.UpTo(0, p.fills.Len()) {
 		to := p.workers[id]
-		if to.awaitsTrial(m.now) && p.Takes(id) && m.more() && p.open < p.budget() {
+		if to.awaitsTrial(m.now) && p.Takes(id) && m.more() && p.open < p.budget() && !p.awaitsTrialMove(m.now) {
 			m.try(to)
 		}
 	}

@@ -13,10 +13,9 @@ import (
 // When a worker is failing (docs/internals/rules.md#w16).
 const (
 	strikesMin  = 3
-	failuresMax = 1024             // that are remembered of a worker
-	verdictWait = 2 * time.Second  // so that others can fail at the same chains first
-	distrustMax = 4                // how often the pause of a worker that keeps giving chains up doubles
-	outageGap   = 90 * time.Second // without a failure, an outage ends; longer than a backoff
+	failuresMax = 1024            // that are remembered of a worker
+	verdictWait = 2 * time.Second // so that others can fail at the same chains first
+	distrustMax = 4               // how often the pause of a worker that keeps giving chains up doubles
 )
 
 // health is what a leader remembers of a worker's failures.
@@ -35,30 +34,6 @@ type health struct {
 
 	distrusted bool // its pause lasts
 	probation  bool // it gets one chain on trial, and else only what no other worker can take
-}
-
-// outage is a series of failures that are neither those of one worker nor those of a scanner. If it has several
-// chains, a service that is stopped now may start nowhere.
-type outage struct {
-	chain       placement.ChainID // that has failed last
-	last, other placement.Time    // of that failure, and of the last one of another chain
-	since       placement.Time    // from when several chains have failed
-}
-
-func (o *outage) note(id placement.ChainID, now placement.Time) {
-	if now.Sub(o.other) >= outageGap {
-		o.since = now
-	}
-	if id != o.chain {
-		o.other = o.last
-	}
-	o.chain = id
-	o.last = now
-}
-
-// lasts reports whether balance must wait. That has a limit, or two broken chains would stop it for good.
-func (o *outage) lasts(now placement.Time) bool {
-	return o.other != placement.Never && now.Sub(o.other) < outageGap && now.Sub(o.since) < placement.CrashMemory
 }
 
 // runsElsewhere reports whether a chain that w has given up runs on another worker, so that moving more can help.
@@ -160,10 +135,11 @@ func (p *Pool) GaveUp(v *placement.View, o *placement.Owner, why string, now pla
 			others = append(others, other)
 		}
 	}
-	everywhere := len(others)+1 >= p.live
+	everywhere := len(others)+1 >= p.live || (len(others) > 0 && p.includesAllSound(append(others, w)))
 	if everywhere || len(others) > 0 {
 		p.outage.note(o.Chain, now)
 	}
+	p.noteFailedStart(v, w, o, now)
 	if everywhere || slices.ContainsFunc(others, (*worker).proven) {
 		w.excuse(o.Chain)
 	}
@@ -180,6 +156,19 @@ func (p *Pool) GaveUp(v *placement.View, o *placement.Owner, why string, now pla
 	if !othersFailed && !everywhere && (justMoved || why != "" || w.probation) {
 		p.distrust(v, w, now)
 	}
+}
+
+// includesAllSound reports whether each worker outside the list is on probation. A broken chain may never reach
+// those, so that many broken chains would keep all workers on probation.
+func (p *Pool) includesAllSound(list []*worker) bool {
+	p.rank()
+	n := p.spare.Len()
+	for _, w := range list {
+		if !p.spare.Has(w.id) {
+			n++
+		}
+	}
+	return n >= p.live
 }
 
 func (h *health) noteFailure(chain placement.ChainID, why string, now placement.Time) {

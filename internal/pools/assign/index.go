@@ -70,7 +70,13 @@ func (x *Index) Update(v *placement.View, id placement.ChainID, now placement.Ti
 	case o == nil || o.Pool == "":
 		x.remove(id)
 	default:
-		x.put(x.Pool(o.Pool).read(v, o, now))
+		p := x.Pool(o.Pool)
+		if _, known := x.chains[id]; !known {
+			p.outage.inherit(o, now)
+		} else if o.To != "" {
+			p.watchMove(o, o.To, now)
+		}
+		x.put(p.read(v, o, now))
 	}
 }
 
@@ -141,7 +147,7 @@ func (p *Pool) read(v *placement.View, o *placement.Owner, now placement.Time) c
 	default:
 		c.state = movable
 	}
-	if started := p.startedAt(state, o); now < started {
+	if started := p.startedAt(state, o, now); now < started {
 		c.starting = true
 		c.until = started
 		if c.state == movable {
@@ -158,7 +164,7 @@ func (p *Pool) entry(v *placement.View, id placement.ChainID, spec *placement.Sp
 
 // startedAt returns from when a chain counts as running on its owner. That takes time only if it is new and on
 // demand, or has been given up lately.
-func (p *Pool) startedAt(c *placement.Chain, o *placement.Owner) placement.Time {
+func (p *Pool) startedAt(c *placement.Chain, o *placement.Owner, now placement.Time) placement.Time {
 	doubtful := c.Key != "" && !o.Moved
 	for _, b := range o.Backoffs {
 		recent := o.Since.Sub(b.Until) < shunFor
@@ -170,5 +176,5 @@ func (p *Pool) startedAt(c *placement.Chain, o *placement.Owner) placement.Time 
 	if !doubtful {
 		return placement.Never
 	}
-	return o.Since.Add(max(SteadyAfter, 2*p.trials.slowest))
+	return o.Since.Add(p.patience(now))
 }

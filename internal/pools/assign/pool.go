@@ -52,6 +52,7 @@ type Pool struct {
 	timed     ranked.Set[placement.ChainID, placement.Time] // by the end of their state
 	shunned   chainset.Set
 	misplaced chainset.Set
+	starting  chainset.Set
 
 	fills    ranked.Set[placement.Incarnation, float64]        // those that take chains; on ties, oldest highest
 	full     ranked.Set[placement.Incarnation, float64]        // those of them that have their maximum
@@ -111,6 +112,7 @@ func (p *Pool) advance(v *placement.View, now placement.Time) {
 	for _, id := range p.wakes.UpTo(now, p.wakes.Len()) {
 		p.review(p.workers[id], now)
 	}
+	p.settleMove(v, now)
 	p.forgetClasses()
 	p.retune()
 }
@@ -178,6 +180,9 @@ func (p *Pool) list(c *chain) {
 	if c.state == shunned {
 		p.shunned.Insert(c.id)
 	}
+	if c.starting && c.until != placement.Never { // otherwise its grant is only proposed
+		p.starting.Insert(c.id)
+	}
 	if c.misplaced {
 		p.misplaced.Insert(c.id)
 	}
@@ -189,5 +194,6 @@ func (p *Pool) unlist(c *chain) {
 	}
 	p.timed.Delete(c.id)
 	p.shunned.Delete(c.id)
+	p.starting.Delete(c.id)
 	p.misplaced.Delete(c.id)
 }

@@ -1,7 +1,6 @@
 package assign
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 
@@ -133,14 +132,8 @@ func (p *Pool) Takes(id placement.Incarnation) bool {
 	return w != nil && w.room && !w.distrusted && w.onTrial() == w.probation
 }
 
-// Spared returns the workers of a pool that have starting chains. Their scores count those as load.
-func (x *Index) Spared(pool placement.PoolID) map[placement.Incarnation]bool {
-	spared, p := map[placement.Incarnation]bool{}, cmp.Or(x.pools[pool], new(Pool))
-	for _, w := range p.allWorkers() {
-		spared[w.id] = w.runs.chains < w.owns.chains
-	}
-	return spared
-}
+// Starting returns the chains that may yet fail to start, in order.
+func (p *Pool) Starting() []placement.ChainID { return p.starting.Keys() }
 
 // Named returns how many workers have a name.
 func (p *Pool) Named(name string) int { return len(p.named[name]) }

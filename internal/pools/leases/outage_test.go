@@ -43,8 +43,8 @@ func (r *rig) failSlowly(fails func(*placement.Owner) bool) {
 	}
 }
 
-// W16: keys that cannot start are no reason to stop a tenant that works. While several keep failing, nothing shows that
-// it could start on a new worker. But one typo and a scanner keep no new worker from its share.
+// W16: keys that cannot start are no reason to stop a tenant that works. If nothing can start, new workers cost only
+// the trial move. One typo and a scanner keep no new worker from its share.
 func TestW16FailingStartsAreNoLoad(t *testing.T) {
 	for _, scored := range []bool{false, true} {
 		plain := newRig(t, *fsm.PutPool{Pool: "p", OnDemand: true}.WithSettings(placement.PoolSettings{Scored: scored}))
@@ -63,19 +63,26 @@ func TestW16FailingStartsAreNoLoad(t *testing.T) {
 		}
 		r.score(15 * time.Second)
 		before := r.tokens()
+		down := true
 		call := func(key func(step int) string) {
 			for i := range 600 {
-				r.failSlowly(func(o *placement.Owner) bool { return before[o.Chain] == 0 })
+				r.failSlowly(func(o *placement.Owner) bool {
+					return before[o.Chain] == 0 || (down && before[o.Chain] != o.Token)
+				})
 				use(key(i))
 			}
 		}
 		several := func(step int) string { return fmt.Sprint("cold", step/7%6) }
 		call(several)
-		r.start("p", 6)
-		call(several)
 		if n := r.stopped(before); n > 0 || len(before) != 4 {
 			t.Errorf("scored %v: %d of %d working chains were stopped", scored, n, len(before))
 		}
+		r.start("p", 6)
+		call(several)
+		if n := r.stopped(before); n > 1 {
+			t.Errorf("scored %v: %d working chains were stopped for new workers", scored, n)
+		}
+		down = false
 		for round := range 3 {
 			call(func(step int) string {
 				if step%7 > 0 {
@@ -84,13 +91,13 @@ func TestW16FailingStartsAreNoLoad(t *testing.T) {
 				return fmt.Sprint("scan", round, "-", step)
 			})
 		}
-		if r.stopped(before) == 0 && !scored {
+		if r.stopped(before) < 2 && !scored {
 			t.Error("the new workers get no working chain")
 		}
 	}
 }
 
-// W16: while keys that have worked fail everywhere, a new worker gets no working chain. Afterwards it does.
+// W16: while keys that have worked fail everywhere, a new worker gets only the trial move, and later its share.
 func TestW16BalanceWaitsInOutage(t *testing.T) {
 	r := newRig(t, fsm.PutPool{Pool: "p", OnDemand: true})
 	w := r.start("p", 1)[0]
@@ -111,7 +118,7 @@ func TestW16BalanceWaitsInOutage(t *testing.T) {
 		r.use("p", "x", "y")
 		r.step()
 	}
-	if n := r.stopped(before); n > 0 {
+	if n := r.stopped(before); n > 1 {
 		t.Errorf("%d working chains were stopped", n)
 	}
 	r.failSlowly(func(*placement.Owner) bool { return false })

@@ -40,7 +40,19 @@ func (s *steward) Facts(id placement.PoolID) scheduler.PoolFacts {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.follow()
-	return s.facts(id)
+	facts, _ := s.evictionFacts(id)
+	return facts
+}
+
+// evictionFacts adds the starting chains, which may be many, and which the choice of an owner does not need.
+func (s *steward) evictionFacts(id placement.PoolID) (facts scheduler.PoolFacts, needsTrialMove bool) {
+	facts = s.facts(id)
+	if facts.Paused != "" {
+		return facts, false
+	}
+	chooser := s.index.Pool(id)
+	facts.Starting = chooser.Starting()
+	return facts, chooser.NeedsTrialMove(s.now)
 }
 
 func (s *steward) facts(id placement.PoolID) scheduler.PoolFacts {
@@ -110,8 +122,8 @@ func (e *Evictor) Plan(installs uint64) *Evictions {
 	s := stewardOf(e.steward)
 	s.mu.Lock()
 	s.follow()
-	in, facts := s.input(), s.facts(e.pool)
-	spared := s.index.Spared(e.pool)
+	in := s.input()
+	facts, needsTrialMove := s.evictionFacts(e.pool)
 	s.mu.Unlock()
 
 	r := &Evictions{Round: Round{actor: s.cfg.Actor}, ConfigAt: in.View.ConfigGeneration, Rest: in.Config.TickInterval}
@@ -125,10 +137,12 @@ func (e *Evictor) Plan(installs uint64) *Evictions {
 		e.in = in
 		e.facts = facts
 		e.installs = installs
-		r.Decisions = slices.DeleteFunc(slices.Clone(e.plan.Decisions), func(d placement.Decision) bool {
-			return spared[in.View.Owner(d.Chain).Incarnation]
-		})
+		r.Decisions = e.plan.Decisions
 	})
+	if needsTrialMove && len(r.Decisions) > 1 {
+		works := func(d placement.Decision) bool { return !slices.Contains(facts.Starting, d.Chain) }
+		r.Decisions = r.Decisions[:max(slices.IndexFunc(r.Decisions, works), 0)+1]
+	}
 	for _, d := range r.Decisions {
 		op := fsm.NewEvictChain(d, in.View.Owner(d.Chain).Token)
 		op.Arrival = slices.Contains(e.plan.ForArrival, d.Chain)
@@ -145,5 +159,5 @@ func (e *Evictor) nothingNew(in *scheduler.Input, facts *scheduler.PoolFacts) bo
 		in.View.Lineage == e.in.View.Lineage && in.View.Revision == e.in.View.Revision &&
 		facts.Arrived == e.facts.Arrived && facts.Uneven == e.facts.Uneven &&
 		facts.Paused == e.facts.Paused && maps.Equal(facts.Closed, e.facts.Closed) &&
-		maps.Equal(facts.Silent, e.facts.Silent)
+		maps.Equal(facts.Silent, e.facts.Silent) && slices.Equal(facts.Starting, e.facts.Starting)
 }

@@ -70,7 +70,7 @@ func (p *pool) create() {
 	caller.Go(func() {
 		for i := 0; ctx.Err() == nil; i++ {
 			_, _ = client.Use(ctx, poolName, fmt.Sprint("session", i)) // it fails while the nodes are down
-			time.Sleep(time.Second)
+			p.cluster.Advance(time.Second)
 		}
 	})
 }

@@ -62,7 +62,8 @@ func (r *report) pushedScores() {
 				fmt.Sprintf("No row names an existing chain or one of its labels, so the table has no effect. "+
 					"One row is for %q.", t.UnmatchedChain),
 				"Use the ids that holdfast chain list shows. If the scores are for all chains, push them without "+
-					"the column or label that has this value. To see the rows: holdfast scores show --source "+t.Source)
+					"the column or label that has this value, or clear the source once. "+
+					"To see the rows: holdfast scores show --source "+t.Source)
 		default:
 			live = append(live, t.Source)
 		}

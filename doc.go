@@ -1,5 +1,5 @@
-// Package holdfast places shards on machines and rebalances them. Nodes join through seed addresses,
-// watch each other by gossip, and elect a Raft leader. Only the leader runs the scheduler. Each eviction
+// Package holdfast places shards on machines and rebalances them. Nodes join by memberlist gossip,
+// and elect a Raft leader. Only the leader runs the scheduler. Each eviction
 // and its last_rebalance commit through the replicated state machine, so cooldowns survive failover.
 //
 // Holdfast calls a shard a chain. The program is [github.com/holdfast-cluster/holdfast/cmd/holdfast].

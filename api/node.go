@@ -55,7 +55,8 @@ type Node struct {
 
 // Condition is something that is wrong with a node.
 type Condition struct {
-	// failing (why it is not alive), slow-disk, slow-link, service, certificate, name, gossip, raft, calls, stalled
+	// failing (why it is not alive), slow-disk, slow-link, service, certificate, name, gossip, raft, calls, stalled,
+	// seed
 	Kind  string      `json:"kind"`
 	Why   string      `json:"why"`
 	Since ClusterTime `json:"since"`

@@ -185,6 +185,8 @@ type Config struct {
 	// Boot identifies the present boot of the machine. "" = unknown: after a crash, the
 	// chains of this node are free only when its lease has expired. Default: the machine's.
 	Boot string
+
+	noFallback bool // for tests: new nodes find each other only by gossip
 }
 
 // productionScorer returns a registry with the default scorer.

@@ -5,7 +5,7 @@
 //	consensus    raft: proposals, linearizable reads, restore, heartbeat
 //	membership   bootstrapping, joining, leaving and recovering a cluster
 //	leader       what only the leader does: observe, plan, propose
-//	gossip       failure detection; carries telemetry
+//	gossip       discovery and failure detection; carries telemetry
 //	rpc          calls between nodes
 //	pledge, voters, tuning  the rules behind these, without I/O
 //	datadir, logstore       what they keep on disk

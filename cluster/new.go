@@ -101,13 +101,15 @@ func assemble(cfg Config) (*Node, error) {
 	return &Node{
 		cfg: cfg, core: c, names: names, disks: disks, nodes: nodes, gossip: gossip, telemetry: facts, leader: lead,
 		https: newTermTransport(port, nodes), pulls: port.NodeTransport(transport.KindPull, nodes.instanceOf),
+		lobby: newLobby(cfg),
 
 		copies: tasks, holder: holder, driver: driver, external: external, record: record, leases: leases,
 		owners: owners, workers: workers, inbox: inbox, loads: loads, standings: standings,
 
 		conditions: conditions, certificate: certificate, services: services, echoes: echoes, links: links,
 		scorers: scorers, catchUps: catchUps, probes: probes, ready: ready, digests: digests,
-		archive: archive{c, past, ready, cfg.Metrics},
+		archive:   archive{c, past, ready, cfg.Metrics},
+		isolation: isolationWatch{c, cfg.Join, cfg.DataDir, names, gossip, conditions, repeated},
 
 		failed: failed, fail: fail, bound: make(chan struct{}),
 		killed: killed, kill: kill,

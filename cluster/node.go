@@ -16,6 +16,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/internal/digest"
 	"github.com/holdfast-cluster/holdfast/cluster/internal/hostnames"
 	"github.com/holdfast-cluster/holdfast/cluster/internal/links"
+	"github.com/holdfast-cluster/holdfast/cluster/internal/lobby"
 	"github.com/holdfast-cluster/holdfast/cluster/internal/nodesession"
 	"github.com/holdfast-cluster/holdfast/cluster/internal/standings"
 	"github.com/holdfast-cluster/holdfast/cluster/leader"
@@ -38,6 +39,7 @@ type Node struct {
 	disks     *disks
 	nodes     directory
 	gossip    *gossip.Gossip
+	lobby     *lobby.Lobby
 	telemetry *telemetry.Store
 	leader    *leader.Loop
 	https     *termTransport
@@ -60,6 +62,7 @@ type Node struct {
 	services    serviceChecker
 	echoes      *echoer
 	links       *links.Checker
+	isolation   isolationWatch
 	scorers     *scorerNames
 	catchUps    *catchUps
 	probes      *prober

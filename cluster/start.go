@@ -60,11 +60,12 @@ func (n *Node) runParts(dir *datadir.Dir, parts *group) {
 	parts.run("raft log and state", n.consensus.Watch)
 	parts.run("own name", n.watchNames)
 	parts.run("addresses", n.consensus.Locate)
-	parts.run("membership", n.member.Run)
+	parts.run("membership", n.withLobby(n.member.Run))
 	parts.run("rpc", func(ctx context.Context) error {
 		return transport.ServeRPC(ctx, n.port.Accept(transport.KindRPC), n.calls().Serve)
 	})
-	parts.run("gossip", n.runGossip)
+	parts.run("gossip", n.withLobby(n.gossip.Run))
+	parts.run("end of the lobby", n.leaveLobby)
 	parts.run("telemetry", n.telemetry.Run)
 	parts.run("announcements", n.member.Enrol)
 	parts.run("unwanted vote", n.member.WarnOfVote)
@@ -97,6 +98,7 @@ func (n *Node) runParts(dir *datadir.Dir, parts *group) {
 	parts.run("leader probe", n.consensus.WatchLeader)
 	parts.run("links to the leader", n.links.WatchLeader)
 	parts.run("gossip packets", n.links.WatchGossip)
+	parts.run("seeds and voters", n.isolation.run)
 	parts.run("missing history", n.archive.fill)
 	parts.run("comparison of states", n.digests.Run)
 	parts.run("majority's state", n.digests.Preserve)
@@ -155,20 +157,6 @@ func (n *Node) watchNames(ctx context.Context) error {
 	})
 }
 
-// runGossip starts gossip once the node is a member. Before that, it must only send
-// pledge and join calls (docs/internals/rules.md#s15).
-func (n *Node) runGossip(ctx context.Context) error {
-	select {
-	case <-n.member.Joined():
-	case <-ctx.Done():
-		return nil
-	}
-	if err := n.gossip.UpdateMeta(n.gossipMeta()); err != nil { // now with the cluster id
-		return err
-	}
-	return n.gossip.Run(ctx)
-}
-
 // gossipHTTPMax is the limit of [gossip.Meta.HTTP].
 const gossipHTTPMax = 200
 
@@ -189,7 +177,7 @@ func (n *Node) calls() *rpc.Server {
 	return &rpc.Server{
 		ClusterID: n.member.ClusterID, Calls: n.cfg.Metrics.Calls,
 		Public: map[string]rpc.Handler{
-			rpc.MethodPledge: rpc.Handle(n.member.AnswerPledge),
+			rpc.MethodPledge: rpc.Handle(n.answerPledge),
 			rpc.MethodJoin:   rpc.Handle(n.member.AnswerJoin),
 
 			rpc.MethodJoinNonVoter: rpc.Handle(n.member.AnswerJoinNonVoter),

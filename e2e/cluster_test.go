@@ -58,6 +58,8 @@ type machines struct {
 
 	expect int              // how many nodes bootstrap the cluster; 0 = as many as can
 	own    map[int][]string // flags of single nodes
+	// ownSeeds means that only those flags have --join.
+	ownSeeds bool
 
 	group     *procs.Group
 	running   *sync.Map    // the *procs.Process of each node
@@ -236,7 +238,7 @@ func (m *machines) command(i int) *exec.Cmd {
 		args = append(args, "--bootstrap-expect", strconv.Itoa(expect))
 	}
 	for j := 1; j <= expect; j++ {
-		if j != i && i != m.founder {
+		if j != i && i != m.founder && !m.ownSeeds {
 			args = append(args, "--join", m.node(j))
 		}
 	}

@@ -67,7 +67,7 @@ func TestDrainedOnlyVoterStops(t *testing.T) {
 	}
 }
 
-// S16: two voters that are left of three look like a hand-over of the only vote if one is drained, but keep their votes.
+// S16: two voters that are left of three look like a hand-over of the only vote if one is drained, but both stay.
 func TestTwoOfThreeVotersKeepVotes(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

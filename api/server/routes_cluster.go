@@ -97,7 +97,7 @@ func (s *Server) bareStatus(v *fsm.View) *api.ClusterStatus {
 	if l := status.Leader; l != nil {
 		out.Leader, out.Quorum = &api.Leader{Node: string(l.Node), HTTP: l.HTTP}, true
 	} else {
-		out.Gossip = s.gossip(v)
+		out.Gossip = s.gossip(v, status.Voters)
 		out.Join = s.joinStatus()
 	}
 	if f := v.Freeze; f != nil {

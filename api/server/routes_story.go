@@ -91,7 +91,7 @@ func (s *Server) ongoingOutage(v *fsm.View) *api.Episode {
 		return nil
 	}
 	var silent []string
-	if g := s.gossip(v); g != nil {
+	if g := s.gossip(v, nil); g != nil {
 		silent = g.Silent
 	}
 	return new(story.Ongoing(string(status.Node), stale, silent, time.Now()))

@@ -120,13 +120,13 @@ func (s *Server) heard() map[placement.NodeID]bool {
 }
 
 // gossip says which members answer now, or returns nil if that is unknown.
-func (s *Server) gossip(v *fsm.View) *api.Gossip {
+func (s *Server) gossip(v *fsm.View, voters []placement.NodeID) *api.Gossip {
 	alive := s.heard()
 	if alive == nil {
 		return nil
 	}
 	out := &api.Gossip{Alive: []string{}, Silent: []string{}}
-	v.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
+	add := func(id placement.NodeID, n *placement.Node) bool {
 		switch {
 		case alive[id]:
 			out.Alive = append(out.Alive, string(id))
@@ -134,6 +134,12 @@ func (s *Server) gossip(v *fsm.View) *api.Gossip {
 			out.Silent = append(out.Silent, string(id))
 		}
 		return true
-	})
+	}
+	v.Nodes.Ascend("", add)
+	for _, id := range voters {
+		if id != "" && v.Node(id) == nil { // after a start, the state is behind the log until there is a leader
+			add(id, &placement.Node{})
+		}
+	}
 	return out
 }

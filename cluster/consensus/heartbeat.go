@@ -160,6 +160,7 @@ func (t *Term) changeVoter(ctx context.Context, s raft.Server, to placement.Hear
 // not update standbys, so a standby adopts the committed heartbeat by itself: with a
 // shorter one, it would lose its leader between two heartbeats.
 func (r *Runtime) WatchElections(ctx context.Context) error {
+	r.findVoterNames(ctx)
 	var patience tuning.Patience
 	since := r.cfg.Elapsed()
 	began, standby, last := since, since, r.Heartbeat() // since when it has not voted, with that heartbeat

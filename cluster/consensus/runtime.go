@@ -99,7 +99,10 @@ type Runtime struct {
 	misses         wait.Notifier            // a peer's last raft stream has ended, or the leader is overdue
 	stood          atomic.Uint64            // the last term for which it has stood early
 	stopping       atomic.Bool              // see RefuseVote
-	diverged       chan error               // size 1
+
+	voterNames atomic.Pointer[map[string]placement.NodeID] // by instance; see findVoterNames
+
+	diverged chan error // size 1
 
 	restores  chan restoreRequest  // for the goroutine of Run
 	changes   chan heartbeatChange // for the goroutine of Run

@@ -48,7 +48,7 @@ func (r *Runtime) Status() Status {
 	s.Voters = slices.Grow(s.Voters, len(s.Servers))
 	for _, one := range s.Servers {
 		if one.Voter {
-			s.Voters = append(s.Voters, one.Node)
+			s.Voters = append(s.Voters, r.voterName(one))
 		}
 	}
 	slices.Sort(s.Voters)

@@ -1,5 +1,6 @@
 // Package gossip tracks which other nodes exist, where they are, and whether they are alive. It
-// runs hashicorp/memberlist over the node port.
+// runs hashicorp/memberlist over the node port. A new node first gossips in a memberlist for nodes
+// without a cluster, the lobby, to find the nodes that it can bootstrap with or join.
 //
 // Gossip is evidence, not a decision: a member that is not alive here may have failed or
 // left. The package adds two things to memberlist: a loop that contacts missing nodes

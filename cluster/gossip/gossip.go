@@ -3,6 +3,7 @@ package gossip
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"log"
@@ -15,6 +16,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/memberlist"
 
+	"github.com/holdfast-cluster/holdfast/cluster/internal/lobby"
 	"github.com/holdfast-cluster/holdfast/internal/sys/chans"
 	"github.com/holdfast-cluster/holdfast/transport"
 )
@@ -101,6 +103,8 @@ type Gossip struct {
 	budget     logBudget
 	list       atomic.Pointer[memberlist.Memberlist] // nil while none runs
 	packets    atomic.Uint64                         // received
+	found      *lobby.Lobby                          // nil unless this is the gossip of a node that waits in the lobby
+	lobbyName  string                                // of this process in the lobby
 
 	mu      sync.Mutex // never held while memberlist is called
 	started bool
@@ -130,7 +134,7 @@ func New(cfg Config) (*Gossip, error) {
 	}
 	g := &Gossip{
 		cfg: cfg, changed: make(chan struct{}, 1), dirty: make(chan struct{}, 1), moved: make(chan struct{}, 1),
-		meta: meta, cluster: HashCluster(cfg.Meta.ClusterID),
+		meta: meta, cluster: HashCluster(cfg.Meta.ClusterID), lobbyName: rand.Text(),
 		members: map[string]Member{}, claims: map[string]claim{}, logged: map[string]string{},
 	}
 	g.queue.NumNodes = func() int { return int(g.aliveCount.Load()) }
@@ -147,6 +151,16 @@ func (g *Gossip) Run(ctx context.Context) error {
 	if again {
 		return errors.New("gossip: Run called twice")
 	}
+	if found := lobby.From(ctx); found != nil && !g.hasCluster() {
+		if err := g.waitInLobby(ctx, found); err != nil || ctx.Err() != nil {
+			return err
+		}
+	}
+	return g.run(ctx)
+}
+
+// run starts a memberlist for each address that this node has, until ctx ends.
+func (g *Gossip) run(ctx context.Context) error {
 	for {
 		own, changed, err := g.ownAddress(ctx)
 		if err == nil && own.IsValid() {
@@ -221,6 +235,9 @@ func (g *Gossip) listConfig(wire *wire) *memberlist.Config {
 	c.DeadNodeReclaimTime, c.SuspicionMult = t.Reclaim, t.SuspicionMult
 	if g.cfg.Keys != nil {
 		c.Keyring = g.cfg.Keys.ring
+	}
+	if g.found != nil {
+		c.GossipToTheDeadTime = 0 // see missing
 	}
 	c.EnableCompression = false
 	c.MsgpackUseNewTimeFormat = true

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/holdfast-cluster/holdfast/cluster/internal/lobby"
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
@@ -43,8 +44,15 @@ func (g *Gossip) ownAddress(ctx context.Context) (netip.AddrPort, <-chan struct{
 func (g *Gossip) runAt(ctx context.Context, own netip.AddrPort, changed <-chan struct{}) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	wire, err := newWire(ctx, g.cfg, own, &g.packets)
-	if err != nil {
+	wire := newWire(ctx, g.cfg, own)
+	if lobby.From(ctx) != nil && g.hasCluster() {
+		passive, err := g.answerLobby(wire)
+		if err != nil {
+			return fmt.Errorf("gossip: %w", err)
+		}
+		defer passive.Shutdown() //nolint:errcheck // it only fails if the wire does
+	}
+	if err := wire.listen(&g.packets); err != nil {
 		return err
 	}
 	list, err := memberlist.Create(g.listConfig(wire))

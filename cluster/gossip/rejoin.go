@@ -30,6 +30,9 @@ func (g *Gossip) rejoin(ctx context.Context, list *memberlist.Memberlist, wire *
 			tries.Go(func() { g.join(ctx, list, address) })
 		}
 		tries.Wait()
+		if g.found != nil {
+			g.found.SetTried()
+		}
 		g.forget(time.Now())
 		pause := g.cfg.Timing.Rejoin + rand.N(g.cfg.Timing.Rejoin/2+1)
 		if len(g.alive()) < 2 {
@@ -87,7 +90,8 @@ func oneLine(err error) string {
 func (g *Gossip) missing(ctx context.Context, own string) []string {
 	wanted := append(slices.Clone(g.cfg.Seeds), g.cfg.Known()...)
 	for _, m := range g.Members() {
-		if !m.Alive {
+		// A stranger may have the address by now, and a node without a cluster id could not tell.
+		if !m.Alive && g.found == nil {
 			wanted = append(wanted, m.Gossip)
 		}
 	}

@@ -31,25 +31,31 @@ type wire struct {
 	streams chan net.Conn
 	end     context.CancelFunc
 	running sync.WaitGroup
+	lobby   *wire // of a member: it gets the streams of new nodes; may be nil
 
 	mu       sync.Mutex
 	conns    map[net.Conn]bool // open streams in use by memberlist
 	accepted []net.Conn        // streams opened by other nodes, oldest first
 }
 
-// newWire returns a wire that receives until Shutdown is called. It counts packets in received.
-func newWire(ctx context.Context, cfg Config, own netip.AddrPort, received *atomic.Uint64) (*wire, error) {
+// newWire returns a wire that ends with ctx, or at Shutdown.
+func newWire(ctx context.Context, cfg Config, own netip.AddrPort) *wire {
 	w := &wire{
 		cfg: cfg, own: own, conns: map[net.Conn]bool{},
 		packets: make(chan *memberlist.Packet), streams: make(chan net.Conn),
 	}
 	w.ctx, w.end = context.WithCancel(ctx)
-	socket := cfg.Mux.PacketConn()
+	return w
+}
+
+// listen starts to receive from the node port. It counts packets in received.
+func (w *wire) listen(received *atomic.Uint64) error {
+	socket := w.cfg.Mux.PacketConn()
 	if err := socket.SetReadDeadline(time.Time{}); err != nil { // an earlier wire may have left a deadline
 		w.end()
-		return nil, fmt.Errorf("gossip: %w", err)
+		return fmt.Errorf("gossip: %w", err)
 	}
-	listener := cfg.Mux.Accept(transport.KindGossip)
+	listener := w.cfg.Mux.Accept(transport.KindGossip)
 	w.running.Go(func() { // Shutdown waits for it, because the next wire uses the same socket
 		<-w.ctx.Done()
 		listener.Close()
@@ -57,7 +63,7 @@ func newWire(ctx context.Context, cfg Config, own netip.AddrPort, received *atom
 	})
 	w.running.Go(func() { w.receive(socket, received) })
 	w.running.Go(func() { w.accept(listener) })
-	return w, nil
+	return nil
 }
 
 func (w *wire) receive(socket net.PacketConn, received *atomic.Uint64) {
@@ -71,6 +77,9 @@ func (w *wire) receive(socket net.PacketConn, received *atomic.Uint64) {
 			w.pause()
 			continue
 		}
+		if w.isForLobby(buffer[:n]) {
+			continue // its sender then probes this member with a stream
+		}
 		received.Add(1)
 		if w.cfg.Keys == nil && isCompressed(buffer[:n]) {
 			continue
@@ -81,6 +90,12 @@ func (w *wire) receive(socket net.PacketConn, received *atomic.Uint64) {
 		case <-w.ctx.Done():
 		}
 	}
+}
+
+// isForLobby reports whether a member has received the packet of a new node.
+func (w *wire) isForLobby(packet []byte) bool {
+	_, label, _ := memberlist.RemoveLabelHeaderFromPacket(packet) // memberlist reports an invalid header
+	return w.lobby != nil && label == w.lobby.cfg.Cluster
 }
 
 func (w *wire) pause() {
@@ -100,10 +115,14 @@ func (w *wire) accept(listener net.Listener) {
 			conn.Close()
 			continue
 		}
-		conn = w.track(conn)
-		w.limitAccepted(conn)
+		to := w
+		if peer, _ := transport.PeerOf(conn); w.lobby != nil && peer.ClusterID == "" {
+			to = w.lobby
+		}
+		conn = to.track(conn)
+		to.limitAccepted(conn)
 		select {
-		case w.streams <- conn:
+		case to.streams <- conn:
 		case <-w.ctx.Done():
 			conn.Close()
 		}

@@ -34,8 +34,12 @@ func (m *Member) Identity() transport.Identity {
 // Admit decides whether a peer may open a stream. Until a node knows its cluster id, it
 // accepts only calls, which peers need to join and pledge, and raft streams from the
 // members of the proposal that it has pledged to (docs/internals/rules.md#s14, #s15).
+//
+// Every node accepts the gossip of new nodes. A new node refuses the gossip of members, which may
+// only be looking for an earlier owner of its address.
 func (m *Member) Admit(kind transport.Kind, peer transport.Identity) *transport.Refused {
-	if kind == transport.KindRPC {
+	inLobby := kind == transport.KindGossip && peer.ClusterID == "" && m.hasLobby.Load()
+	if kind == transport.KindRPC || inLobby {
 		return nil
 	}
 	own := m.ClusterID()
@@ -117,11 +121,12 @@ func isTLSMisconfigured(err error) bool {
 
 // LogRefused logs that this node refused a stream.
 func (m *Member) LogRefused(peer string, err error) {
-	if permanentRefusal(err) != nil && m.cfg.LogNow(err.Error()) {
+	host, _, _ := net.SplitHostPort(peer)
+	if refused := permanentRefusal(err); refused != nil && m.cfg.LogNow(host+" "+refused.Detail) {
 		m.log.Warn("refused a connecting node", "peer", peer, "error", err)
 		return
 	}
-	if host, _, _ := net.SplitHostPort(peer); isTLSMisconfigured(err) && m.cfg.LogNow("unsecured "+host) {
+	if isTLSMisconfigured(err) && m.cfg.LogNow("unsecured "+host) {
 		m.log.Warn("refused a stream without valid TLS: the peer is not a node of this cluster, or a certificate is wrong", "peer", peer, "error", err)
 		return
 	}

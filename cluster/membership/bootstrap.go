@@ -14,6 +14,8 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/cluster/consensus"
 	"github.com/holdfast-cluster/holdfast/cluster/datadir"
+	"github.com/holdfast-cluster/holdfast/cluster/internal/lobby"
+	"github.com/holdfast-cluster/holdfast/cluster/internal/seeds"
 	"github.com/holdfast-cluster/holdfast/cluster/pledge"
 	"github.com/holdfast-cluster/holdfast/cluster/rpc"
 	"github.com/holdfast-cluster/holdfast/cluster/tuning"
@@ -31,10 +33,10 @@ const (
 	firstJoinTimeout = 30 * time.Second
 )
 
-// bootstrapper brings a node into a cluster. It asks the seeds and joins their cluster,
-// or takes part in the pledge that bootstraps a new one. Once the node is a member, it
-// only answers other nodes. All its state belongs to the goroutine of run, except for
-// requests in flight.
+// bootstrapper brings a node into a cluster. It calls the seeds and the nodes that gossip has
+// found. Then it joins their cluster, or takes part in the pledge that bootstraps a new one. Once
+// the node is a member, it only answers other nodes. All its state belongs to the goroutine of run,
+// except for requests in flight.
 type bootstrapper struct {
 	member    *Member
 	consensus *consensus.Runtime
@@ -53,6 +55,10 @@ type bootstrapper struct {
 	joining   bool
 	logged    string
 	ended     chan struct{} // closed when run has returned
+
+	lobby      *lobby.Lobby
+	voters     []lobby.Peer // as a member has last named them
+	askedFound time.Time
 }
 
 // Open prepares to enter a cluster. The port must be bound and raft open.
@@ -81,6 +87,12 @@ func (m *Member) Open(dir *datadir.Dir) error {
 // ctx ends.
 func (m *Member) Run(ctx context.Context) error {
 	b := m.bootstrap.Load()
+	b.lobby = lobby.From(ctx)
+	m.hasLobby.Store(b.lobby != nil)
+	if b.lobby == nil {
+		b.lobby = lobby.New()
+		b.lobby.SetTried()
+	}
 	m.cfg.Consensus.Admit(b.admitRaft)
 	return b.run(ctx)
 }
@@ -99,9 +111,7 @@ func (b *bootstrapper) run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	if b.dir.Fresh() {
-		status := pledge.Request{
-			Kind: pledge.KindStatus, From: b.self, Cluster: b.member.cfg.Cluster, Expect: b.member.founders(b.dir.Dir),
-		}
+		status := b.statusRequest()
 		b.inFlight.Go(func() { b.member.watchSeeds(ctx, status) })
 	}
 	ticker := time.NewTicker(stepEvery)
@@ -120,6 +130,12 @@ func (b *bootstrapper) run(ctx context.Context) error {
 			task()
 		case <-ticker.C:
 		}
+	}
+}
+
+func (b *bootstrapper) statusRequest() pledge.Request {
+	return pledge.Request{
+		Kind: pledge.KindStatus, From: b.self, Cluster: b.member.cfg.Cluster, Expect: b.member.founders(b.dir.Dir),
 	}
 }
 
@@ -165,7 +181,8 @@ func (b *bootstrapper) step(ctx context.Context) error {
 	for _, send := range sends {
 		b.request(ctx, send)
 	}
-	if _, pledged := b.machine.Pledge(); !pledged {
+	if _, pledged := b.machine.Pledge(); !pledged && !b.joining {
+		b.askFound(ctx, now)
 		b.join(ctx)
 	}
 	if waiting := b.machine.Waiting(); waiting != b.logged {
@@ -267,31 +284,44 @@ func (b *bootstrapper) request(ctx context.Context, send pledge.Send) {
 		defer func() { <-b.slots }()
 		calling, cancel := context.WithTimeout(ctx, pledgeTimeout)
 		defer cancel()
-		reply, err := rpc.CallTarget[rpc.PledgeAnswer](calling, b.member.cfg.Port, to, rpc.MethodPledge, body)
-		if errors.Is(err, transport.ErrWrongInstance) { // the node that is there may know of the cluster
+		reply, err := rpc.CallTarget[seeds.Answer](calling, b.member.cfg.Port, to, rpc.MethodPledge, body)
+		if errors.Is(err, transport.ErrWrongInstance) && !isToFound(send) {
+			// The node that is there may know of the cluster.
 			send = send.Status()
 			body.Request = send.Request
-			reply, err = rpc.Call[rpc.PledgeAnswer](calling, b.member.cfg.Port, send.To, rpc.MethodPledge, body)
+			reply, err = rpc.Call[seeds.Answer](calling, b.member.cfg.Port, send.To, rpc.MethodPledge, body)
 		}
 		// An error means that run has ended; the answer is then not needed.
 		_ = b.do(ctx, func() { b.answered(send, reply, err) })
 	})
 }
 
-func (b *bootstrapper) answered(send pledge.Send, reply rpc.PledgeAnswer, err error) {
+func (b *bootstrapper) answered(send pledge.Send, reply seeds.Answer, err error) {
 	if err != nil {
-		b.machine.Failed(send)
+		if !isToFound(send) { // a seed that gets this address has yet to be asked (docs/internals/rules.md#s15)
+			b.machine.Failed(send)
+		}
 		b.log.Debug("no answer to a pledge request", "address", send.To, "error", err)
 		return
+	}
+	if b.leadsElsewhere(send, reply.Answer) {
+		return
+	}
+	if len(reply.Voters) > 0 {
+		b.voters = reply.Voters
 	}
 	_, found := b.machine.Member()
 	if found && send.Request.Kind == pledge.KindStatus && (reply.KeyMismatch != "" || reply.Leaderless) {
 		return // it must not replace a member through which this node can join
 	}
-	if reply.Answer.Expect > 0 || reply.Answer.ClusterID != "" {
+	isContact := reply.Answer.Expect > 0
+	if reply.Answer.ClusterID != "" {
+		isContact = !isToFound(send) // each contact is called in each round, which must not come to all members
+	}
+	if isContact {
 		b.seen.contact(reply.Answer.From, reply.Answer.Cluster)
 	}
-	b.seen.report(reply.Known)
+	b.hearReport(reply.Known)
 	if err := b.machine.Answered(time.Now(), send, reply.Answer); err != nil {
 		b.log.Error("pledge failed", "error", err) // the next step returns the error
 	}
@@ -321,10 +351,12 @@ func (m *Member) AnswerPledge(ctx context.Context, peer transport.Identity, aske
 		if asked.Request.Expect > 0 { // nobody needs to ask a node that only joins
 			b.seen.contact(asked.Request.From, asked.Request.Cluster)
 		}
-		b.seen.report(asked.Known)
+		b.hearReport(asked.Known)
 		reply.Answer, err = b.machine.Handle(asked.Request)
 		b.adoptHeartbeat(ctx)
-		reply.Known = b.seen.direct(time.Now())
+		if mismatch == "" {
+			reply.Known = b.seen.direct(time.Now())
+		}
 		b.publish()
 	}); ended != nil {
 		return reply, ended
@@ -342,6 +374,7 @@ func (b *bootstrapper) resolve(ctx context.Context) {
 		calling, cancel := context.WithTimeout(ctx, pledgeTimeout)
 		defer cancel()
 		seeds := b.member.seedAddresses(calling)
+		b.awaitLobby(ctx)
 		_ = b.do(ctx, func() { b.resolving, b.resolved, b.seeds = false, time.Now(), seeds })
 	})
 }
@@ -349,7 +382,7 @@ func (b *bootstrapper) resolve(ctx context.Context) {
 // join asks a member of the cluster that was found to let this node join.
 func (b *bootstrapper) join(ctx context.Context) {
 	bootstrap, ok := b.machine.Member()
-	if !ok || b.joining {
+	if !ok {
 		return
 	}
 	b.joining = true

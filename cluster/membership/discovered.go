@@ -20,13 +20,12 @@ const (
 	nameBytesMax = placement.NodeIDMax + 36 + 253 + len(":65535")
 )
 
-// discovered holds the servers that a node has discovered before it is in a cluster, when
-// there is no gossip yet.
+// discovered holds the servers that a node has recently exchanged calls with. The pledge chooses among them.
 type discovered struct {
 	cluster  string                // name of the cluster
 	self     string                // instance of this node
 	contacts map[string]seenServer // servers that contacted this node, by instance
-	reported map[string]seenServer // servers that others reported, by instance
+	reported map[string]seenServer // servers that others reported, by instance; see fallback.go
 }
 
 type seenServer struct {
@@ -42,14 +41,6 @@ func newDiscovered(cluster, self string) discovered {
 func (d *discovered) contact(from pledge.Server, cluster string) {
 	if cluster == d.cluster {
 		d.record(d.contacts, from, time.Now())
-	}
-}
-
-// report records the servers that another one knows.
-func (d *discovered) report(known []pledge.Server) {
-	now := time.Now()
-	for _, s := range known[:min(len(known), callsMax)] {
-		d.record(d.reported, s, now)
 	}
 }
 
@@ -73,24 +64,6 @@ func (d *discovered) target(send pledge.Send) transport.Target {
 		to.Address = seen.server.Address
 	}
 	return to
-}
-
-// direct returns the servers that contacted this node recently, limited to what fits in
-// one call.
-func (d *discovered) direct(now time.Time) []pledge.Server {
-	add := recent(d.contacts, now)
-	return add[:min(len(add), callsMax)]
-}
-
-// all returns all servers discovered recently.
-func (d *discovered) all(now time.Time) []pledge.Server {
-	all := recent(d.contacts, now)
-	for _, s := range recent(d.reported, now) {
-		if _, ok := d.contacts[s.Instance]; !ok {
-			all = append(all, s)
-		}
-	}
-	return all
 }
 
 // recent returns the recent entries, sorted by instance, and deletes the others.

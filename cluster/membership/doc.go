@@ -5,8 +5,8 @@
 // # Joining
 //
 // A node with a new data directory refuses every raft stream (docs/internals/rules.md#s14). It
-// asks its seeds and joins their cluster, or takes part in the pledge that bootstraps a
-// new one (docs/internals/rules.md#s15; package pledge has the rules). Once it is a member, each
+// finds other nodes by gossip, through its seeds. Then it joins their cluster, or takes part in the pledge that
+// bootstraps a new one (docs/internals/rules.md#s15; package pledge has the rules). Once it is a member, each
 // new process announces itself to the leader, which assigns it an incarnation.
 //
 // This package does not decide who votes and does not handle failed nodes: package leader

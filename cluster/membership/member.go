@@ -76,6 +76,7 @@ type Member struct {
 	enrolled   enrolments
 	size       atomic.Pointer[size] // nil before Resize
 	resized    chan struct{}        // size 1
+	hasLobby   atomic.Bool          // its gossip keeps new nodes apart from members
 	left       atomic.Bool          // Leave has succeeded
 	listedIn   atomic.Value         // string: see rpc.JoinRequest
 	successors successors

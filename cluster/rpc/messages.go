@@ -57,7 +57,7 @@ func bytesMax(method string) int {
 }
 
 // PledgeRequest contains a pledge request and the servers that have contacted the sender,
-// because there is no gossip before there is a cluster.
+// because older releases do not gossip before they are in a cluster.
 type PledgeRequest struct {
 	Request pledge.Request  `json:"request"`
 	Known   []pledge.Server `json:"known,omitempty"`

@@ -40,6 +40,9 @@ func (r *report) leader() {
 		return
 	}
 	stale := "All else is the last state that " + s.Node + " knows."
+	if s.Gossip != nil && s.Cluster.ID == "" && len(r.Nodes) == 1 { // its state is empty, so it lists only itself
+		stale = s.Node + " is a member, and has had no leader since its start."
+	}
 	noRaft := func(c api.Condition) bool { return c.Kind == "raft" }
 	deaf := r.names(func(n *Node) bool { return n.ID == s.Node && slices.ContainsFunc(n.Conditions, noRaft) })
 	if len(deaf) > 0 {

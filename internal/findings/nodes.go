@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/origin"
 	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -146,6 +147,9 @@ func (n *Node) Troubles() []Trouble {
 		case placement.ConditionGossip:
 			add("gossip", c.Why, kind, "cannot gossip properly", "cannot gossip properly",
 				"Open the node port for UDP and TCP in both directions. Check --advertise and the gossip key.")
+		case origin.ForeignSeed:
+			add("seed", c.Why, kind, "has a seed in another cluster", "have seeds in other clusters",
+				origin.ForeignSeedAdvice)
 		case placement.ConditionRaft:
 			add("raft", c.Why, kind, "does not get the raft log", "do not get the raft log", openPort)
 		case placement.ConditionCalls:

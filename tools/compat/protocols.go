@@ -13,8 +13,8 @@ import (
 // files, in types that no program can import. Types are compared by their names.
 func protocolPackages() []string {
 	return []string{
-		"cluster/datadir", "cluster/internal/digest", "cluster/internal/standings", "cluster/rpc",
-		"cmd/holdfast/internal/adapter/redis", "cmd/holdfast/internal/backup", "holder/filestore",
+		"cluster/datadir", "cluster/internal/digest", "cluster/internal/seeds", "cluster/internal/standings",
+		"cluster/rpc", "cmd/holdfast/internal/adapter/redis", "cmd/holdfast/internal/backup", "holder/filestore",
 		"internal/replicas/driver", "internal/sessions", "shard",
 	}
 }

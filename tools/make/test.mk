@@ -105,6 +105,9 @@ endif
 ## It runs the seeds 1 to 20. SEED=7 SEEDS=n runs n seeds from 7 on.
 ## RELEASE=last runs them on the last release, and RELEASE=COMMIT on that commit.
 
+sim-joins: ## bootstrap and join two clusters with faults, for SEEDS=500 new seeds
+	HOLDFAST_SEED=$(SEED) HOLDFAST_SEEDS=$(or $(SEEDS),500) $(QUICK) $(GO) test -tags $(TAGS) -count=1 -timeout 12h -run RandomJoins ./cluster
+
 sim-pools: ## simulate pools of workers with faults for DAYS=10 days
 	HOLDFAST_SEED=$(SEED) HOLDFAST_DAYS=$(or $(DAYS),10) GOGC=400 $(GO) test -tags $(TAGS) -count=1 -timeout 12h -v -run SimPools ./internal/testing/sim/pools
 

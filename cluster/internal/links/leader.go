@@ -111,6 +111,7 @@ func (l *leaderCheck) call(ctx context.Context, peer Peer) {
 	case l.cfg.State().Leader == peer.Instance:
 		why = "its outbound calls to the leader " + peer.name() + " at " + peer.Address +
 			" fail, although the leader's raft messages reach it"
+	case errors.Is(err, transport.ErrWrongInstance): // TCP works, and another node has the address
 	case l.cfg.Gossip.Ping(ctx, string(peer.Node), peer.Address):
 		why = "its outbound calls to the voters fail and no raft message reaches it (TCP), " +
 			"although gossip works (UDP)"

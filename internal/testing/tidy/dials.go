@@ -14,6 +14,7 @@ var dialsAnyone = regexp.MustCompile(`\brpc\.Call(Often)?\[|\btransport\.(Call|A
 func (c *checker) checkDial(rel string, number int, line string) {
 	allowed := []string{
 		"transport/", "cluster/rpc/", "cluster/gossip/", "cluster/membership/", "cmd/holdfast/internal/bench/",
+		"cluster/internal/seeds/",
 		"cmd/holdfast/internal/cli/agentcmd/misread.go", // asks the nodes of --join for the name of their cluster
 	}
 	if !strings.HasSuffix(rel, ".go") || strings.HasSuffix(rel, "_test.go") ||

@@ -36,7 +36,11 @@ shows what each seed has answered.`,
 	cmd.RunE = a.Show(func(s *kit.Session, cmd *cobra.Command, _ []string) error {
 		status, err := statusToShow(s, cmd)
 		if err == nil && status.Join != nil {
-			return printNotJoined(s, status)
+			return printWithoutState(s, status, "cluster\tnone", "has not joined a cluster yet")
+		}
+		if err == nil && awaitsQuorum(status) {
+			header := "leader\tnone\nvoters\t" + votersText(status.Voters)
+			return printWithoutState(s, status, header, "cannot load its cluster's state until there is a leader")
 		}
 		if err == nil && status.Cluster.ID == "" {
 			err = notJoined(status)
@@ -60,17 +64,24 @@ shows what each seed has answered.`,
 	return cmd
 }
 
-// printNotJoined prints what the seeds of a node have answered, and returns the error to exit with.
-func printNotJoined(s *kit.Session, status *api.ClusterStatus) error {
+// awaitsQuorum reports whether a member has applied nothing since its start, because it has had no leader. Older
+// releases cannot name the voters then.
+func awaitsQuorum(status *api.ClusterStatus) bool {
+	named := slices.ContainsFunc(status.Voters, func(id string) bool { return id != "" })
+	return status.Cluster.ID == "" && status.Leader == nil && named
+}
+
+// printWithoutState prints the findings of a node that has no state, and returns the error to exit with.
+func printWithoutState(s *kit.Session, status *api.ClusterStatus, header, why string) error {
 	s.Wide = false // sentences are wrapped in wide output too
 	printed := s.Print(func(w io.Writer) {
-		fmt.Fprintln(w, "cluster\tnone")
+		fmt.Fprintln(w, header)
 		writeFindings(w, status.Findings)
 	})
 	if printed != nil {
 		return printed
 	}
-	return api.NewProblem(api.NotReady, "node %s has not joined a cluster yet", status.Node)
+	return api.NewProblem(api.NotReady, "node %s %s", status.Node, why)
 }
 
 // notJoined returns the error for a node without a cluster, with what it has found wrong with itself.

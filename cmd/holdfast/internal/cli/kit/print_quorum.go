@@ -87,7 +87,10 @@ func (s *Session) whyNoLeader(ctx context.Context) string {
 	if err != nil || len(status.Voters) == 0 {
 		return ""
 	}
-	nodes, err := s.Nodes(ctx, client.At(api.Stale))
+	var nodes []api.Node
+	if status.Cluster.ID != "" || slices.Contains(status.Voters, "") { // a node without state knows only the voters
+		nodes, err = s.Nodes(ctx, client.At(api.Stale))
+	}
 	if err != nil {
 		return ""
 	}
@@ -111,7 +114,10 @@ func (s *Session) whyNoLeader(ctx context.Context) string {
 func (s *Session) silent(
 	ctx context.Context, nodes []api.Node, status *api.ClusterStatus,
 ) (silent []string, stopped int) {
-	silent = slices.Clone(status.Voters)
+	silent = slices.DeleteFunc(slices.Clone(status.Voters), func(id string) bool {
+		listed := slices.ContainsFunc(nodes, func(n api.Node) bool { return n.ID == id })
+		return !listed && status.Gossip != nil && slices.Contains(status.Gossip.Alive, id) // it cannot be probed
+	})
 	var mu sync.Mutex
 	var all sync.WaitGroup
 	for i := range nodes {

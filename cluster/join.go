@@ -1,0 +1,47 @@
+package cluster
+
+import (
+	"context"
+
+	"github.com/holdfast-cluster/holdfast/cluster/internal/lobby"
+	"github.com/holdfast-cluster/holdfast/cluster/internal/seeds"
+	"github.com/holdfast-cluster/holdfast/cluster/rpc"
+	"github.com/holdfast-cluster/holdfast/transport"
+)
+
+func newLobby(cfg Config) *lobby.Lobby {
+	l := lobby.New()
+	l.MayBootstrap = cfg.BootstrapExpect > 0
+	l.NoFallback = cfg.noFallback
+	return l
+}
+
+// withLobby gives a part the node's lobby.
+func (n *Node) withLobby(run func(context.Context) error) func(context.Context) error {
+	return func(ctx context.Context) error { return run(lobby.With(ctx, n.lobby)) }
+}
+
+// leaveLobby gives gossip the cluster id once the node is a member. Gossip then joins the other members.
+func (n *Node) leaveLobby(ctx context.Context) error {
+	select {
+	case <-n.member.Joined():
+		return n.gossip.UpdateMeta(n.gossipMeta())
+	case <-ctx.Done():
+		return nil
+	}
+}
+
+// answerPledge adds the voters to a member's answer, if the caller has shown that it could gossip with them.
+func (c core) answerPledge(ctx context.Context, peer transport.Identity, req rpc.PledgeRequest) (seeds.Answer, error) {
+	reply, err := c.member.AnswerPledge(ctx, peer, req)
+	answer := seeds.Answer{PledgeAnswer: reply}
+	if err != nil || reply.Answer.ClusterID == "" || req.Key == nil || reply.KeyMismatch != "" {
+		return answer, err
+	}
+	for _, s := range c.consensus.Servers() {
+		if s.Voter {
+			answer.Voters = append(answer.Voters, lobby.Peer{Instance: s.Instance, Address: c.consensus.AddressOf(s.Instance)})
+		}
+	}
+	return answer, nil
+}

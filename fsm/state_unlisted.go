@@ -176,9 +176,12 @@ func (t *tx) answerUnlisted(b *placement.Report, held []placement.ReportItem, n 
 		}
 		if c != nil && c.Holder(b.Node) != nil {
 			s.Verdict = e.judgeBeside(c, s, old)
+			// A revert may be taking over a copy of a deleted chain. If the state forgot that copy, an order to
+			// discard another one of the same epoch would erase it.
+			reverted := t.level >= feature.Reverted && s.Verdict == CopyAdopt
 			if s.deletedWith(t.tombstones) && t.hasNoTask(c, b.Node) {
 				s.Verdict = CopyDiscard
-			} else if s.Verdict == "" || (s.deletedWith(t.tombstones) && s.Verdict != CopyDiscard) {
+			} else if s.Verdict == "" || (s.deletedWith(t.tombstones) && s.Verdict != CopyDiscard && !reverted) {
 				continue // the listed copy itself, an older version, or work in progress
 			}
 		} else if s.Verdict = e.judge(c, s, old); s.Verdict == CopyAdopt && !c.BackedOff(s.Node, t.now) {

@@ -59,8 +59,8 @@ const (
 	Late    = 14 // a late report of a kept copy is ignored
 	Told    = 14 // the history has the first leader, and the audit has transfers of leadership
 
-	GiveWay = 15 // a copy that is kept after a crash gives way to a move that has no other target
-
+	GiveWay  = 15 // a copy that is kept after a crash gives way to a move that has no other target
+	Reverted = 15 // an inventory does not forget a deleted content that a revert is taking over
 	OnlyVote = 15 // the successor of the only voter demotes it; the log is unchanged
 
 	Latest = 15 // the highest level in this table

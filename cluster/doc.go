@@ -1,4 +1,4 @@
-// Package cluster runs one member of a cluster. It joins through seed addresses, watches the others
+// Package cluster runs one member of a cluster. It finds and watches the other nodes
 // by gossip, takes part in Raft, and runs the scheduler while it is the leader. [New] creates the
 // parts; [Node.Run] starts them in order and stops them in reverse order.
 //

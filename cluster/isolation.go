@@ -2,12 +2,12 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
 	"time"
 
-	"github.com/holdfast-cluster/holdfast/cluster/gossip"
 	"github.com/holdfast-cluster/holdfast/cluster/internal/seeds"
 	"github.com/holdfast-cluster/holdfast/internal/origin"
 	"github.com/holdfast-cluster/holdfast/internal/sys/beat"
@@ -17,14 +17,14 @@ import (
 
 const isolationCheckEvery = 2 * time.Second
 
-// isolationWatch explains why a member has no leader, or is alone although it has seeds. It only reports, because a
-// seed in another cluster may just be an old address that has been given to another machine.
+// isolationWatch explains why a member has no leader, or votes alone although it has seeds. It only reports, because
+// a seed in another cluster may just be an old address that has been given to another machine.
 type isolationWatch struct {
 	core
 	seeds      []string
 	dataDir    string
+	tls        bool
 	network    transport.Network
-	gossip     *gossip.Gossip
 	conditions *ownConditions
 	repeated   *throttle
 }
@@ -35,11 +35,12 @@ func (w isolationWatch) run(ctx context.Context) error {
 		leaderless := w.member.ClusterID() != "" && w.consensus.Leader() == nil
 		stuck := leaderless && wasLeaderless // not just an election
 		wasLeaderless = leaderless
-		if stuck && !w.member.Forming() {
-			w.logMissingVoters()
+		alone := w.consensus.IsLeader() && len(w.consensus.Status().Voters) == 1
+		if stuck {
+			alone = !w.checkVoters(ctx)
 		}
 		why := ""
-		if stuck || w.consensus.View().Nodes.Len() == 1 {
+		if alone {
 			why = w.checkSeeds(ctx)
 		}
 		w.conditions.report(origin.ForeignSeed, why)
@@ -50,17 +51,34 @@ func (w isolationWatch) run(ctx context.Context) error {
 	return nil
 }
 
-// logMissingVoters names the voters that gossip does not hear, if the others are no majority.
-func (w isolationWatch) logMissingVoters() {
-	voters := w.consensus.Status().Voters
-	missing := slices.DeleteFunc(slices.Clone(voters), func(id placement.NodeID) bool {
-		return id == w.id || w.gossip.Hears(string(id))
+// checkVoters reports whether another voter answers, and logs those that a majority lacks. Gossip cannot tell, since
+// a node of another cluster answers the probes for a voter whose name and address it has.
+func (w isolationWatch) checkVoters(ctx context.Context) (otherAnswers bool) {
+	ctx, cancel := context.WithTimeout(ctx, isolationCheckEvery)
+	defer cancel()
+	status := w.consensus.Status()
+	answered := make([]placement.NodeID, len(status.Servers))
+	var checks sync.WaitGroup
+	for i, s := range status.Servers {
+		if s.Voter && s.Instance != w.member.Instance() {
+			checks.Go(func() {
+				if conn, err := w.port.DialTarget(ctx, transport.KindRPC, w.consensus.Target(s.Instance)); err == nil {
+					answered[i] = placement.NodeID(conn.Peer.Node)
+					conn.Close()
+				}
+			})
+		}
+	}
+	checks.Wait()
+	missing := slices.DeleteFunc(slices.Clone(status.Voters), func(id placement.NodeID) bool {
+		return id == "" || id == w.id || slices.Contains(answered, id)
 	})
-	needed := len(voters)/2 + 1 - (len(voters) - len(missing))
+	needed := len(missing) - (len(status.Voters)-1)/2
 	const text = "too few voters answer to elect a leader: start the missing ones, or check the network"
-	if len(missing) > 0 && needed > 0 && w.repeated.allows(text) {
+	if needed > 0 && !w.member.Forming() && !errors.Is(ctx.Err(), context.Canceled) && w.repeated.allows(text) {
 		w.log.Warn(text, "missing", missing, "needed", needed)
 	}
+	return slices.ContainsFunc(answered, func(id placement.NodeID) bool { return id != "" })
 }
 
 // checkSeeds returns a sentence about the first seed that belongs to another cluster, or "".
@@ -73,7 +91,7 @@ func (w isolationWatch) checkSeeds(ctx context.Context) string {
 		checks.Go(func() {
 			addresses, _ := w.network.Resolve(ctx, seed) // the watch of names reports a failure
 			foreign[i] = slices.ContainsFunc(addresses, func(address string) bool {
-				return seeds.IsForeign(ctx, w.port, address)
+				return w.isForeign(seeds.Probe(ctx, w.port, w.network, address, w.tls))
 			})
 		})
 	}
@@ -83,4 +101,14 @@ func (w isolationWatch) checkSeeds(ctx context.Context) string {
 		return ""
 	}
 	return fmt.Sprintf("its data directory %s belongs to another cluster than its seed %s", w.dataDir, w.seeds[i])
+}
+
+// isForeign reports whether a seed's answer shows that it is in another cluster.
+func (w isolationWatch) isForeign(answer seeds.Code) bool {
+	switch answer {
+	case seeds.TLSMissing, seeds.TLSUnexpected, seeds.OtherCA:
+		return len(w.consensus.Servers()) == 1 // otherwise it may be a member with wrong settings
+	default:
+		return answer == seeds.OtherCluster
+	}
 }

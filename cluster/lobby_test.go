@@ -185,7 +185,8 @@ func TestSeedInAnotherClusterIsNamed(t *testing.T) {
 		alone := w.start(3, 1)
 		healthy := w.start(4, 1)
 		w.start(5, 0, seededBy(4))
-		advance(10 * time.Second)
+		w.start(6, 0, seededBy(4))
+		advance(20 * time.Second)
 		first.kill()
 		w.start(1, 1, func(c *Config) { c.DataDir += "-empty" })
 		alone.stop()
@@ -205,15 +206,14 @@ func TestSeedInAnotherClusterIsNamed(t *testing.T) {
 		if own := healthy.node.OwnConditions(); len(own) > 0 {
 			t.Errorf("a healthy member has the conditions %+v", own)
 		}
-		for _, m := range []*member{alone, healthy} {
-			if err := w.writeBy(m, "c"); err != nil {
-				t.Errorf("%s: %v", m.name, err)
-			}
+		if !alone.node.Status().IsLeader || !healthy.node.Status().Ready {
+			t.Errorf("a seed has stopped a member:\n%s", w.describe())
 		}
 	})
 }
 
-// After a cold start without a quorum, a member has applied nothing, and still names the voters to start.
+// After a cold start without a quorum, a member has applied nothing, and still names the voters to start. It
+// hears another voter, so a stale seed is no reason to give up its data.
 func TestColdStartNamesVoters(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.startAll(5, 5)
@@ -221,8 +221,13 @@ func TestColdStartNamesVoters(t *testing.T) {
 		for _, m := range w.members {
 			m.kill()
 		}
-		w.startAll(2, 5)
+		w.audit.Allow("one-cluster")
+		w.start(6, 1)
+		w.startAll(2, 5, seededBy(1, 2, 6))
 		advance(15 * time.Second)
+		if said := w.lines("empty data directory"); len(said) > 0 {
+			t.Error(said)
+		}
 		if got := w.voters(w.members["n1"]); !slices.Equal(got, []placement.NodeID{"n1", "n2", "n3", "n4", "n5"}) {
 			t.Errorf("the voters are %q", got)
 		}

@@ -108,8 +108,10 @@ func assemble(cfg Config) (*Node, error) {
 
 		conditions: conditions, certificate: certificate, services: services, echoes: echoes, links: links,
 		scorers: scorers, catchUps: catchUps, probes: probes, ready: ready, digests: digests,
-		archive:   archive{c, past, ready, cfg.Metrics},
-		isolation: isolationWatch{c, cfg.Join, cfg.DataDir, names, gossip, conditions, repeated},
+		archive: archive{c, past, ready, cfg.Metrics},
+		isolation: isolationWatch{
+			c, cfg.Join, cfg.DataDir, cfg.Wrap.ClientConn != nil, names, conditions, repeated,
+		},
 
 		failed: failed, fail: fail, bound: make(chan struct{}),
 		killed: killed, kill: kill,

@@ -31,8 +31,9 @@ func (s *Server) findingsInput(v *fsm.View, status *api.ClusterStatus) *findings
 		return true
 	}
 	v.Nodes.Ascend("", add)
-	if v.Nodes.Len() == 0 { // its own conditions may be why it has not joined
+	if v.Nodes.Len() == 0 || (v.Node(self) == nil && status.Leader == nil) { // its own conditions may be the cause
 		add(self, &placement.Node{ID: self, State: placement.NodeAlive})
+		slices.SortFunc(in.Nodes, func(a, b findings.Node) int { return strings.Compare(a.ID, b.ID) })
 	}
 	if status.Owned.Vacant > 0 {
 		ascendSets(v, []placement.ChainSet{v.OwnedOn("")}, "", func(c *placement.Chain) bool {

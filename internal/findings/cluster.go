@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/origin"
 	"github.com/holdfast-cluster/holdfast/internal/text/plural"
 )
 
@@ -58,6 +59,11 @@ func (r *report) leader() {
 			"An election takes seconds at most. If this lasts, see the logs of the voters.")
 		return
 	}
+	advice := "Start the voters that are stopped. If they run, check the network, names and certificates."
+	foreign := func(c api.Condition) bool { return c.Kind == origin.ForeignSeed }
+	if len(r.names(func(n *Node) bool { return slices.ContainsFunc(n.Conditions, foreign) })) > 0 {
+		advice = "Its cluster may be gone, because a seed is in another one. Otherwise start the voters."
+	}
 	who := list(down, "and")
 	if -spare < len(down) {
 		who = fmt.Sprintf("%d of %s", -spare, who)
@@ -67,7 +73,7 @@ func (r *report) leader() {
 			plural.Form(len(down), "does", "do")),
 		fmt.Sprintf("Nothing is written, moved or deleted until %s %s back. %s", who, plural.Form(-spare, "is", "are"),
 			stale),
-		"Start the voters that are stopped. If they run, check the network, names and certificates.").Nodes = down
+		advice).Nodes = down
 }
 
 func (r *report) voters() {

@@ -37,7 +37,7 @@ var kindRows = map[string][]kindRow{
 	},
 	api.SeverityWarning: {
 		{"node-dead", "neither gossip nor the leader's probes reach a node"},
-		{"node-seed", "the answering node is alone or has no leader, and a seed is in another cluster"},
+		{"node-seed", "the answering node hears no other voter, and a seed is in another cluster"},
 		{"node-sick", "a node runs, but fails the leader's probes"},
 		{"node-suspect", "a node has failed the leader's last probe"},
 		{"node-silent", "there is no leader, and the answering node does not hear a node"},

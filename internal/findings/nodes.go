@@ -148,7 +148,7 @@ func (n *Node) Troubles() []Trouble {
 			add("gossip", c.Why, kind, "cannot gossip properly", "cannot gossip properly",
 				"Open the node port for UDP and TCP in both directions. Check --advertise and the gossip key.")
 		case origin.ForeignSeed:
-			add("seed", c.Why, kind, "has a seed in another cluster", "have seeds in other clusters",
+			add("foreign seed", c.Why, kind, "has a seed in another cluster", "have seeds in other clusters",
 				origin.ForeignSeedAdvice)
 		case placement.ConditionRaft:
 			add("raft", c.Why, kind, "does not get the raft log", "do not get the raft log", openPort)

@@ -5,5 +5,5 @@ package origin
 const ForeignSeed = "seed"
 
 // ForeignSeedAdvice says what to do about ForeignSeed.
-const ForeignSeedAdvice = "To join the seed's cluster, restart the node with an empty data directory; " +
-	"its chains stay behind in the old one. If the seed is wrong, correct --join."
+const ForeignSeedAdvice = "If the seed is wrong, correct --join. If the node's old cluster is no longer needed, " +
+	"restart the node with an empty data directory, so that it joins the seed's cluster."

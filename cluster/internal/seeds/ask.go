@@ -15,13 +15,12 @@ type Answer struct {
 	Voters []lobby.Peer `json:"voters,omitempty"`
 }
 
-// IsForeign reports whether a node of another cluster answers at an address. It sends only a handshake.
-func IsForeign(ctx context.Context, port *transport.Mux, address string) bool {
+// Probe returns why a handshake with the node at an address fails, or "" if it succeeds.
+func Probe(ctx context.Context, port *transport.Mux, network transport.Network, address string, ownTLS bool) Code {
 	conn, err := port.Dial(ctx, transport.KindRPC, address)
-	if err == nil {
-		conn.Close()
-		return false
+	if err != nil {
+		return OfFailure(ctx, network, address, ownTLS, err).Code
 	}
-	result, _ := OfRefusal(err)
-	return result.Code == OtherCluster
+	conn.Close()
+	return ""
 }

@@ -18,10 +18,9 @@ func rootCommand(p *kit.Program) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "holdfast",
 		Short: "Place shards on machines and rebalance them",
-		Long: `Holdfast places shards on machines and rebalances them. Nodes join through seed addresses, watch
-each other by memberlist gossip, and elect a Raft leader. Only the leader runs the scheduler. Each
-eviction and its last_rebalance commit through the replicated state machine, so cooldowns survive
-failover. Holdfast calls a shard a chain.
+		Long: `Holdfast places shards on machines and rebalances them. Nodes join by memberlist gossip, and elect
+a Raft leader. Only the leader runs the scheduler. Each eviction and its last_rebalance commit
+through the replicated state machine, so cooldowns survive failover. Holdfast calls a shard a chain.
 
 To try it, run "holdfast dev": it starts a cluster of three nodes on this machine and says what to
 do next.`,

@@ -71,7 +71,7 @@ func (p *Pool) Paused(v *placement.View, now placement.Time) string {
 		return halted
 	case p.roster.filling != placement.Never || p.roster.settling(p.live < len(p.workers), now):
 		return whySettling
-	case p.awaitsTrialMove(now):
+	case p.MayStop(now) == 0:
 		return whyOutage
 	case p.open >= p.budget():
 		return whyBudget
@@ -305,7 +305,7 @@ func (m *moves) tryNewcomers() {
 	}
 	for _, id := range p.fills.UpTo(0, p.fills.Len()) {
 		to := p.workers[id]
-		if to.awaitsTrial(m.now) && p.Takes(id) && m.more() && p.open < p.budget() && !p.awaitsTrialMove(m.now) {
+		if to.awaitsTrial(m.now) && p.Takes(id) && m.more() && p.open < p.budget() && p.MayStop(m.now) > 0 {
 			m.try(to)
 		}
 	}

@@ -40,7 +40,7 @@ type health struct {
 func (p *Pool) runsElsewhere(w *worker) bool {
 	return slices.ContainsFunc(w.failures, func(f failure) bool {
 		c := p.index.chains[f.chain]
-		return c.at != nil && c.at != w && !c.starting
+		return c.at != nil && c.at != w && !c.starting && !p.outage.stopped(f.chain)
 	})
 }
 

@@ -1,6 +1,7 @@
 package assign
 
 import (
+	"math"
 	"slices"
 	"time"
 
@@ -10,7 +11,15 @@ import (
 const (
 	outageGap   = 90 * time.Second // without a failure, an outage ends; longer than a backoff
 	outageBrief = 20 * time.Second // an outage that ends so soon costs no trial move
-	proofSlack  = 5 * time.Second  // so that the next trial move can end before the last one is outdated
+)
+
+// A start that waits for a database seems to run until its connect timeout, however soon the broken chains fail. So
+// balance widens in two steps, which outlast the timeouts of 30 s and of 60 s.
+const (
+	proofOfFew = 35 * time.Second // once a moved chain has run for so long, fewMoves more may follow
+	proofOfAll = 65 * time.Second // and then all others
+	proofLasts = 75 * time.Second // after that; longer than proofOfAll, so that later moves renew the proof in time
+	fewMoves   = 7
 )
 
 // outage is a series of failures that are neither those of one worker nor those of a scanner. If it has several
@@ -21,19 +30,20 @@ type outage struct {
 	last, other placement.Time    // of that failure, and of the last one of another chain
 	slowest     time.Duration     // the longest time that a start took to fail
 	since       placement.Time    // from when several chains have failed
-	unmeasured  bool              // a new leader has yet to see how long a start takes to fail
 
-	move     *trialMove              // nil = none is open
-	proven   placement.Time          // when the last trial move succeeded; Never = it failed
+	moves    map[placement.ChainID]*trialMove
+	open     int                     // moves whose chain has yet to run for proofOfFew
+	allowed  int                     // how many moves may be open, by what the others have shown
+	failed   placement.Time          // when a moved chain has failed last
 	failedOn []placement.Incarnation // workers that have failed at a trial move, until they run several chains
 }
 
-// trialMove is the hand-over of a working chain during a suspected outage. It is open until the chain runs again.
+// trialMove is the hand-over of a working chain during a suspected outage.
 type trialMove struct {
-	chain placement.ChainID
-	to    placement.NodeID
-	began placement.Time
-	ran   time.Duration // with its previous owner
+	to          placement.NodeID
+	began       placement.Time
+	ran         time.Duration // with its previous owner
+	failedAfter time.Duration // the longest time that a start has taken to fail since the move
 }
 
 func (o *outage) note(id placement.ChainID, now placement.Time) {
@@ -43,7 +53,6 @@ func (o *outage) note(id placement.ChainID, now placement.Time) {
 	if !o.suspected(now) {
 		o.since = now
 	}
-	o.unmeasured = false
 	if id != o.chain {
 		o.other = o.last
 	}
@@ -61,7 +70,6 @@ func (o *outage) inherit(owner *placement.Owner, now placement.Time) {
 	if n := len(owner.Backoffs); n > 1 && now.Sub(owner.Backoffs[n-1].Until) < outageGap {
 		o.other = max(o.other, min(now, owner.Backoffs[n-1].Until))
 		o.last = max(o.last, o.other)
-		o.unmeasured = o.unmeasured || !owner.Vacant()
 	}
 }
 
@@ -77,60 +85,100 @@ func (p *Pool) patience(now placement.Time) time.Duration {
 // noteFailedStart records what a chain that w has given up says about an outage.
 func (p *Pool) noteFailedStart(v *placement.View, w *worker, o *placement.Owner, now placement.Time) {
 	first := p.backoff(o, w.id, o.Since) == placement.Never // before later attempts, the worker may pause
-	if took := now.Sub(o.Since); len(o.Backoffs) > 0 && took < outageGap && (first || p.outage.slowest == 0) {
+	took := now.Sub(o.Since)
+	if len(o.Backoffs) > 0 && took < outageGap && (first || p.outage.slowest == 0) {
 		p.outage.slowest = max(p.outage.slowest, took)
 	}
-	switch m := p.outage.move; {
-	case m == nil || m.chain != o.Chain:
-	case first && o.Node == m.to && now.Sub(o.Since) > m.ran: // it may have been about to fail anyway
-		p.outage.move = nil
-	case first:
-		p.outage.proven = placement.Never
-		p.outage.failedOn = append(p.outage.failedOn, w.id)
+	m := p.outage.moves[o.Chain]
+	if m == nil {
+		return
+	}
+	p.outage.failed = now
+	p.outage.allowed = 0
+	if first && m.failedAfter == 0 && o.Node == m.to && took > m.ran {
+		delete(p.outage.moves, o.Chain) // it may have been about to fail anyway
+		return
+	}
+	if first {
+		m.failedAfter = max(m.failedAfter, took)
 		p.distrust(v, w, now) // so that the next trial move goes to another worker
-	default:
-		p.outage.proven = placement.Never
+	}
+	if first && o.Node == m.to {
+		p.outage.failedOn = append(p.outage.failedOn, w.id)
 	}
 }
 
-// watchMove makes a hand-over the trial move, unless there is one, or the chain is not known to work.
+// stopped reports whether a chain has failed after a trial move, and is not yet known to run again.
+func (o *outage) stopped(id placement.ChainID) bool {
+	m := o.moves[id]
+	return m != nil && m.failedAfter > 0
+}
+
+// watchMove makes a hand-over a trial move, unless the chain is not known to work.
 func (p *Pool) watchMove(o *placement.Owner, to placement.NodeID, now placement.Time) {
 	ran := now.Sub(o.Since)
 	c := p.index.chains[o.Chain]
 	works := c.from == nil && !c.starting && ran >= p.patience(now)
-	if works && p.outage.move == nil && p.outage.suspected(now) {
-		p.outage.move = &trialMove{chain: o.Chain, to: to, began: now, ran: ran}
-	}
-}
-
-// settleMove ends the trial move once its chain runs. That has a limit, or one chain could stop balance for good.
-func (p *Pool) settleMove(v *placement.View, now placement.Time) {
-	p.outage.failedOn = slices.DeleteFunc(p.outage.failedOn, func(id placement.Incarnation) bool {
-		return p.workers[id] == nil || p.workers[id].runs.chains > 1 || !p.outage.suspected(now)
-	})
-	m := p.outage.move
-	if m == nil || p.index.chosen[m.chain] || (p.outage.unmeasured && p.outage.suspected(now)) {
+	if !works || !p.outage.suspected(now) || p.outage.stopped(o.Chain) {
 		return
 	}
-	o := v.Owner(m.chain)
-	runs := !o.Vacant() && o.Yielding == "" && !p.index.chains[m.chain].starting &&
-		now.Sub(o.Since) >= p.patience(now)
-	if runs && o.Node == m.to {
-		p.outage.proven = now
+	if p.outage.moves == nil {
+		p.outage.moves = map[placement.ChainID]*trialMove{}
 	}
-	if runs || o == nil || now.Sub(m.began) >= placement.CrashMemory {
-		p.outage.move = nil
+	p.outage.moves[o.Chain] = &trialMove{to: to, began: now, ran: ran}
+	p.outage.open++
+}
+
+// settleMoves works out what the trial moves show. A move proves nothing if a moved chain has failed since it began,
+// or if it was no longer open when the last worker joined.
+func (p *Pool) settleMoves(v *placement.View, now placement.Time) {
+	out := &p.outage
+	out.failedOn = slices.DeleteFunc(out.failedOn, func(id placement.Incarnation) bool {
+		return p.workers[id] == nil || p.workers[id].runs.chains > 1 || !out.suspected(now)
+	})
+	few := max(proofOfFew, p.patience(now))
+	all := max(proofOfAll, few)
+	var proof time.Duration
+	out.open = 0
+	for id, m := range out.moves {
+		o := v.Owner(id)
+		switch ran := p.runsFor(o, now); {
+		case o == nil || now.Sub(m.began) >= placement.CrashMemory: // or one chain could stop balance for good
+			delete(out.moves, id)
+		case ran < max(few, m.failedAfter*3/2):
+			out.open++
+		case o.Node != m.to || m.failedAfter > 0 || ran >= all+proofLasts:
+			delete(out.moves, id)
+		case m.began > out.failed && o.Since.Add(few) > p.roster.lastJoin:
+			proof = max(proof, ran)
+		}
+	}
+	switch {
+	case proof < few || slices.ContainsFunc(out.failedOn, p.Takes):
+		out.allowed = 1
+	case proof < all:
+		out.allowed = fewMoves
+	default:
+		out.allowed = math.MaxInt
 	}
 }
 
-// NeedsTrialMove reports whether balance may stop only one working chain, because it might not start again.
-func (p *Pool) NeedsTrialMove(now placement.Time) bool {
-	proven := p.outage.proven > p.roster.lastJoin && now.Sub(p.outage.proven) < p.patience(now)+proofSlack
-	return p.outage.suspected(now) && (!proven || slices.ContainsFunc(p.outage.failedOn, p.Takes))
+// runsFor returns for how long a chain has been with its owner, or 0 if it is gone, starting or on its way.
+func (p *Pool) runsFor(o *placement.Owner, now placement.Time) time.Duration {
+	if o.Vacant() || o.Yielding != "" || p.index.chosen[o.Chain] || p.index.chains[o.Chain].starting {
+		return 0
+	}
+	return now.Sub(o.Since)
 }
 
-// awaitsTrialMove reports whether balance must wait for the outcome of the trial move, or for its time.
-func (p *Pool) awaitsTrialMove(now placement.Time) bool {
-	early := now.Sub(p.outage.since) < outageBrief && p.roster.lastJoin < p.outage.since
-	return (early || p.outage.move != nil) && p.NeedsTrialMove(now)
+// MayStop returns how many working chains balance may stop now, given that they might not start again.
+func (p *Pool) MayStop(now placement.Time) int {
+	switch out := &p.outage; {
+	case !out.suspected(now):
+		return math.MaxInt
+	case now.Sub(out.since) < outageBrief && p.roster.lastJoin < out.since:
+		return 0
+	default:
+		return max(out.allowed-out.open, 0)
+	}
 }

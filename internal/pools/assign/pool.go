@@ -112,7 +112,7 @@ func (p *Pool) advance(v *placement.View, now placement.Time) {
 	for _, id := range p.wakes.UpTo(now, p.wakes.Len()) {
 		p.review(p.workers[id], now)
 	}
-	p.settleMove(v, now)
+	p.settleMoves(v, now)
 	p.forgetClasses()
 	p.retune()
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/testing/sweep"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
 	"github.com/holdfast-cluster/holdfast/scheduler/scorer"
@@ -20,6 +21,7 @@ type brokenRig struct {
 
 	lasting map[placement.ChainID]placement.Token
 	down    func(*placement.Owner) bool // whether a new start of a lasting chain fails; may be nil
+	timeout time.Duration               // after which such a start fails, if that is later than failsAfter
 	low     placement.Incarnation       // the worker with the score 0
 }
 
@@ -95,7 +97,7 @@ func (r *brokenRig) live(seconds int) {
 
 func (r *brokenRig) fails(id placement.ChainID) bool {
 	o := r.view().Owner(id)
-	down := r.down != nil && r.lasting[id] != o.Token && r.down(o)
+	down := r.down != nil && r.lasting[id] != o.Token && r.down(o) && r.Clock.Sub(o.Since) >= r.timeout
 	return r.Clock.Sub(o.Since) >= r.failsAfter && (r.lasting[id] == 0 || down)
 }
 
@@ -170,4 +172,34 @@ func TestW16TrialMoveToBrokenWorkers(t *testing.T) {
 			}
 		}
 	})
+}
+
+// W16: broken chains that fail at once say nothing about how long a start waits for a database that is down.
+func TestW16OutageWithConnectTimeout(t *testing.T) {
+	sweep.Long(t)
+	for _, scored := range []bool{false, true} {
+		for _, x := range []struct{ timeout, stopped int }{{15, 1}, {30, 1}, {60, 8}, {120, 14}} {
+			t.Run(fmt.Sprintf("scored=%v,timeout=%d", scored, x.timeout), func(t *testing.T) {
+				r := &brokenRig{scored: scored, broken: 2, timeout: time.Duration(x.timeout) * time.Second}
+				r.begin(t)
+				r.down = func(*placement.Owner) bool { return true }
+				added := r.start("p", 3)
+				r.live(x.timeout + 15)
+				r.wantStopped(x.stopped)
+
+				atFailure := r.stopped(r.lasting)
+				added = append(added, r.start("p", 6)...)
+				r.live(400)
+				r.wantStopped(atFailure)
+
+				r.down = nil
+				for end := r.Clock.Add(placement.CrashMemory); r.Clock < end && r.lastingOn(added...) < 14; {
+					r.live(1)
+				}
+				if n := r.lastingOn(added...); n < 14 {
+					t.Errorf("after the outage, the new workers have %d of 24 lasting chains", n)
+				}
+			})
+		}
+	}
 }

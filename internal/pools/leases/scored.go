@@ -45,14 +45,14 @@ func (s *steward) Facts(id placement.PoolID) scheduler.PoolFacts {
 }
 
 // evictionFacts adds the starting chains, which may be many, and which the choice of an owner does not need.
-func (s *steward) evictionFacts(id placement.PoolID) (facts scheduler.PoolFacts, needsTrialMove bool) {
+func (s *steward) evictionFacts(id placement.PoolID) (facts scheduler.PoolFacts, mayStop int) {
 	facts = s.facts(id)
 	if facts.Paused != "" {
-		return facts, false
+		return facts, 0
 	}
 	chooser := s.index.Pool(id)
 	facts.Starting = chooser.Starting()
-	return facts, chooser.NeedsTrialMove(s.now)
+	return facts, chooser.MayStop(s.now)
 }
 
 func (s *steward) facts(id placement.PoolID) scheduler.PoolFacts {
@@ -123,7 +123,7 @@ func (e *Evictor) Plan(installs uint64) *Evictions {
 	s.mu.Lock()
 	s.follow()
 	in := s.input()
-	facts, needsTrialMove := s.evictionFacts(e.pool)
+	facts, mayStop := s.evictionFacts(e.pool)
 	s.mu.Unlock()
 
 	r := &Evictions{Round: Round{actor: s.cfg.Actor}, ConfigAt: in.View.ConfigGeneration, Rest: in.Config.TickInterval}
@@ -139,11 +139,14 @@ func (e *Evictor) Plan(installs uint64) *Evictions {
 		e.installs = installs
 		r.Decisions = e.plan.Decisions
 	})
-	if needsTrialMove && len(r.Decisions) > 1 {
-		works := func(d placement.Decision) bool { return !slices.Contains(facts.Starting, d.Chain) }
-		r.Decisions = r.Decisions[:max(slices.IndexFunc(r.Decisions, works), 0)+1]
-	}
-	for _, d := range r.Decisions {
+	for i, d := range r.Decisions {
+		if mayStop == 0 {
+			r.Decisions = r.Decisions[:i]
+			break
+		}
+		if _, starting := slices.BinarySearch(facts.Starting, d.Chain); !starting {
+			mayStop--
+		}
 		op := fsm.NewEvictChain(d, in.View.Owner(d.Chain).Token)
 		op.Arrival = slices.Contains(e.plan.ForArrival, d.Chain)
 		r.add(string(d.Cause), op)

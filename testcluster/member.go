@@ -54,9 +54,16 @@ type process struct {
 	agent    *agent.Agent
 	host     *Host // nil without a service
 	cancel   context.CancelFunc
-	done     chan struct{} // closed when Run has returned err
+	returned atomic.Bool   // Run has returned
+	done     chan struct{} // closed when Run has returned err, and the service has ended
 	err      error
 	expected bool // the test has ended it, or knows that it ended by itself
+}
+
+// ending reports whether the node has failed or ended. Its service may still run.
+func (p *process) ending() bool {
+	node := p.agent.Node()
+	return p.returned.Load() || (node != nil && node.Failed().Err() != nil)
 }
 
 // newMember adds a machine without starting a process.
@@ -186,6 +193,7 @@ func (c *Cluster) launch(m *member) {
 	go func() { // close, Kill or Stop waits for done
 		defer close(p.done)
 		p.err = a.Run(ctx)
+		p.returned.Store(true)
 		if host != nil {
 			host.end(p.err != nil)
 		}

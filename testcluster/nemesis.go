@@ -47,6 +47,10 @@ const (
 // Faults overlap, and may hit a majority. A disk is lost only if the cluster can survive that. Workers that are
 // stopped or killed are replaced by new ones. Clocks stay wrong, and nodes keep their new addresses.
 //
+// If chains have owners, a last fault takes one owner away for longer than its lease. For a node, Kinds must be
+// empty, or have kill, wipe, move, outage, partition, isolate, one-way, pause, stop or disk. For a worker, Kinds must
+// be empty, or have worker.
+//
 // The invariants are checked all the time. At the end, the cluster must settle, and stop making decisions. If the
 // nodes have the built-in store and the default scorer, three clients also write to chains of their own, and no
 // acknowledged write may be lost.
@@ -66,6 +70,7 @@ func (c *Cluster) RandomFaults(faults Faults) {
 	n.endAll()
 	n.readmit()
 	n.mendWorkers()
+	n.failOver(faults.Kinds)
 	c.note("all random faults have ended")
 	c.Advance(10 * time.Second)
 	if faults.Ended != nil {

@@ -150,11 +150,11 @@ func (n *nemesis) stallDisk() fault {
 	})
 }
 
-// revive restarts a node that has stopped because its disk hung. A node that is about to
-// stop has waited for the disk, so it stops as soon as the disk works again.
+// revive restarts a node that has failed because its disk hung. The node knows of the failure as soon as the disk
+// works again, but the node and its service may need much longer to end.
 func (n *nemesis) revive(i int) {
 	n.Advance(time.Second)
-	if n.Running(i) {
+	if !n.member(i).process().ending() {
 		return
 	}
 	err := n.Ended(i)

@@ -25,11 +25,19 @@ const (
 // with what.
 func (c *Cluster) WaitFor(what string, most time.Duration, ok func() bool) {
 	c.t.Helper()
-	for began := time.Now(); !ok(); time.Sleep(waitStep) {
+	if !poll(most, waitStep, ok) {
+		c.t.Fatalf("timeout after %v: %s", most, what)
+	}
+}
+
+// poll calls ok after each step, and reports whether it has returned true within most.
+func poll(most, step time.Duration, ok func() bool) bool {
+	for began := time.Now(); !ok(); time.Sleep(step) {
 		if time.Since(began) >= most {
-			c.t.Fatalf("timeout after %v: %s", most, what)
+			return false
 		}
 	}
+	return true
 }
 
 // WaitLeader waits for a leader that a quorum confirms, and returns its number.

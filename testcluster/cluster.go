@@ -35,6 +35,10 @@ type Cluster struct {
 	parts      sync.WaitGroup
 	lingered   atomic.Int64 // how many calls of Own have outlived the start of a successor
 	randomRuns uint64       // calls of RandomFaults
+	warned     sync.Map     // the formats of the warnings that were logged
+	panicked   atomic.Bool  // a panic of the scorer was reported
+	awaited    atomic.Value // a string: what the test has waited for in vain
+	standstill *standstill
 
 	mu      sync.Mutex // never held while waiting
 	members []*member
@@ -70,8 +74,9 @@ func Start(t testing.TB, opts Options) *Cluster {
 	c.services.OnLinger = c.lingers
 	if !opts.NoChecks {
 		c.audit = invariant.NewAudit(func(err error) { c.failf("%v", err) })
-		c.parts.Go(c.watch)
 	}
+	c.standstill = watchStandstill(t.Name())
+	c.parts.Go(c.watch)
 	t.Cleanup(c.close)
 	for range opts.Nodes {
 		c.newMember()
@@ -84,6 +89,7 @@ func Start(t testing.TB, opts Options) *Cluster {
 		c.replicate()
 		c.Settle()
 	}
+	c.logs.takeWarnings() // nodes warn until they have found each other
 	return c
 }
 
@@ -104,17 +110,23 @@ func (c *Cluster) replicate() {
 
 // close stops everything that the cluster has started.
 func (c *Cluster) close() {
+	defer c.standstill.ended.Store(true)
 	c.CheckSame()
 	c.checkEnds()
+	c.checkScorer()
 	c.logs.mark()
-	state := c.describe()
 	close(c.end)
 	c.parts.Wait()
+	state := ""
+	if c.t.Failed() {
+		state = c.describe()
+	}
 	for _, w := range c.Workers() {
 		w.end()
 	}
 	for _, m := range c.all() {
 		c.kill(m)
+		m.disk.resume(errPowerOff) // a node that has ended by itself has left its writes behind
 	}
 	for _, tr := range c.https {
 		tr.CloseIdleConnections()
@@ -122,7 +134,7 @@ func (c *Cluster) close() {
 	c.net.Close()
 	time.Sleep(time.Minute) // let the remaining timers of libraries expire
 	if c.t.Failed() {
-		c.t.Logf("testcluster, with the seed %d:\n%s%s%s", c.opts.Seed, &c.notes, state, c.logs)
+		c.t.Logf("testcluster, with the seed %d:\n%s%s%s", c.opts.Seed, state, &c.notes, c.logs)
 		if c.randomRuns > 0 {
 			c.t.Logf("to repeat these faults, keep Options.Seed at %d, and run this; the timing differs in each run:\n"+
 				"go test -count 10 -failfast -run %s", c.opts.Seed, shell.Word(runPattern(c.t.Name())))
@@ -131,7 +143,7 @@ func (c *Cluster) close() {
 }
 
 // watch checks that each term has one leader, that no node reports differing states, and that
-// chains find owners, until the cluster ends.
+// chains find owners, until the cluster ends. It also looks for panics of the scorer, and shows that time passes.
 func (c *Cluster) watch() {
 	const every = 200 * time.Millisecond // a third of the shortest possible time as leader
 	ticker := time.NewTicker(every)
@@ -141,6 +153,11 @@ func (c *Cluster) watch() {
 		case <-c.end:
 			return
 		case <-ticker.C:
+		}
+		c.standstill.ticks.Add(1)
+		c.checkScorer()
+		if c.opts.NoChecks {
+			continue
 		}
 		claims := map[string]claim{}
 		for _, m := range c.all() {
@@ -193,7 +210,7 @@ func (c *Cluster) Number(id placement.NodeID) int {
 			return m.number
 		}
 	}
-	c.t.Fatalf("testcluster: there is no node %s", id)
+	c.t.Fatalf("testcluster: there is no node %q: the ids are n1 to n%d", id, c.Len())
 	return 0
 }
 
@@ -252,6 +269,10 @@ func (c *Cluster) all() []*member {
 func (c *Cluster) member(i int) *member {
 	c.t.Helper()
 	all := c.all()
+	if i == 0 {
+		c.t.Fatalf("testcluster: there is no node 0: nodes are numbered from 1 to %d; "+
+			"Leader and Owner return 0 while there is none, unlike WaitLeader and WaitOwner", len(all))
+	}
 	if i < 1 || i > len(all) {
 		c.t.Fatalf("testcluster: there is no node %d: nodes are numbered from 1 to %d", i, len(all))
 	}

@@ -15,8 +15,9 @@
 // [Cluster.StallDisk], [Cluster.Skew], [Cluster.RestartAt] and others), let time pass
 // ([Cluster.Advance], [Cluster.WaitFor]), use the HTTP API ([Cluster.Client]), and wait until
 // the cluster has recovered ([Cluster.Settle]). [Cluster.RandomFaults] does all that from a seed.
-// The cluster ends with the test. If the test fails, it prints the faults in order, the state,
-// and the last lines of the nodes' logs.
+// The cluster ends with the test. If the test fails, it prints the findings of the cluster, the
+// explanations of a few chains, the faults in order, and the last lines of the nodes' logs. If
+// simulated time stands still, it prints what blocks.
 //
 // # Services with owners
 //
@@ -52,7 +53,8 @@
 //
 // A seed repeats the faults, but not the run, because raft and gossip have random sources of
 // their own. The timers of a paused node continue. A killed node keeps everything that it
-// wrote, synced or not. Links have unlimited bandwidth, except with [Cluster.Throttle].
+// wrote, synced or not, and so does its service. The goroutines of a killed or paused service run
+// on. Links have unlimited bandwidth, except with [Cluster.Throttle].
 //
 // # Concurrency
 //

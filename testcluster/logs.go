@@ -11,7 +11,8 @@ import (
 
 // How many lines are kept. The cause of a failure is usually in the last ones.
 const (
-	logLinesFew = 25
+	logLinesFew = 12
+	warningsMax = 6
 	logLinesMax = 4000
 )
 
@@ -19,6 +20,9 @@ const logVariable = "HOLDFAST_TEST_LOG"
 
 // ofLibraries matches the lines of raft and gossip.
 var ofLibraries = regexp.MustCompile(` logger=(raft|raft-net|snapshot|gossip)\b`)
+
+// ofWarning matches the level and the message of a warning or an error.
+var ofWarning = regexp.MustCompile(` level=(WARN|ERROR) msg=("[^"]*"|\S*)`)
 
 // logs keeps the last log lines of all nodes in one sequence.
 type logs struct {
@@ -28,6 +32,8 @@ type logs struct {
 	lines  []string // a ring buffer when it is full
 	next   int
 	marked bool
+	// warnings has the last line of each message, oldest first. A long wait would push them out of lines.
+	warnings []string
 }
 
 func newLogs(full bool) *logs { return &logs{full: full || os.Getenv(logVariable) != ""} }
@@ -42,6 +48,11 @@ func (l *logs) Write(line []byte) (int, error) {
 	}
 	switch {
 	case !l.full && (l.marked || ofLibraries.Match(line)):
+	case !l.full && ofWarning.Match(line):
+		text, _, _ := strings.Cut(strings.TrimSpace(string(line)), " stack=") // checkScorer prints that
+		message := ofWarning.FindString(text)
+		l.warnings = slices.DeleteFunc(l.warnings, func(old string) bool { return strings.Contains(old, message) })
+		l.warnings = append(l.warnings[max(len(l.warnings)-warningsMax+1, 0):], text+"\n")
 	case len(l.lines) < most:
 		l.lines = append(l.lines, string(line))
 	default:
@@ -49,6 +60,15 @@ func (l *logs) Write(line []byte) (int, error) {
 		l.next = (l.next + 1) % most
 	}
 	return len(line), nil
+}
+
+// takeWarnings returns the warnings, and forgets them.
+func (l *logs) takeWarnings() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	text := strings.Join(l.warnings, "")
+	l.warnings = nil
+	return text
 }
 
 // mark says that a check has failed, or that the test ends. Later lines do not displace the few that led there.

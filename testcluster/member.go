@@ -172,7 +172,7 @@ func (c *Cluster) launch(m *member) {
 	if c.opts.Service != nil {
 		host = c.startService(m, cfg)
 		defer close(host.started)
-		cfg = host.Config
+		cfg = host.used
 	}
 	c.instrument(m, &cfg)
 	if c.audit != nil {
@@ -245,6 +245,7 @@ func (c *Cluster) kill(m *member) {
 	if !m.running() {
 		return
 	}
+	c.checkScorer()
 	p := m.end()
 	if p.host != nil {
 		defer p.host.powerOff()()
@@ -278,6 +279,7 @@ func (c *Cluster) Stop(i int) {
 	if !m.running() {
 		c.t.Fatalf("testcluster: Stop: node %s is not running", m.name)
 	}
+	c.checkScorer()
 	p := m.end()
 	p.cancel()
 	<-p.done

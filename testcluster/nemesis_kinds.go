@@ -94,9 +94,9 @@ func (n *nemesis) allWell() bool {
 }
 
 // expendable reports whether nothing is lost with the disk of node i: all nodes are well, there are at
-// least three voters, and all content has a live copy on another node.
+// least three voters, all of them work, and all content has a live copy on another node.
 func (n *nemesis) expendable(i int) bool {
-	if s, _ := n.member(i).status(); len(s.Voters) < 3 || !n.allWell() {
+	if s, _ := n.member(i).status(); len(s.Voters) < 3 || n.workingVoters(i) < len(s.Voters) || !n.allWell() {
 		return false
 	}
 	v := n.newest()

@@ -116,3 +116,21 @@ func TestLastFaultChangesPrimary(t *testing.T) {
 		s.RandomFaults(testcluster.Faults{Steps: 1, Kinds: []string{"skew", "isolate"}, Ended: func() { s.next(old) }})
 	})
 }
+
+// A chain cannot get an owner while one voter is down and the disk of another hangs. That must not fail the test.
+func TestNoOwnerIsExpectedWithoutQuorum(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := testcluster.Start(t, testcluster.Options{Config: func(_ int, cfg *agent.Config) { cfg.Own = obey }})
+		putOwned(t, c)
+		c.Settle()
+		owner := c.WaitOwner("a")
+		c.Kill(owner)
+		third := 1 + 2 + 3 - owner - c.WaitLeader()
+		c.Advance(2 * time.Second)
+		c.StallDisk(third)
+		c.Advance(9 * time.Second)
+		c.MendDisk(third)
+		c.WaitOwner("a")
+	})
+}

@@ -45,6 +45,8 @@ type Options struct {
 	// StrictOwners fails the test if a call of Own has not returned when the next one for its chain starts.
 	// By default, that is only logged.
 	StrictOwners bool
+	// StrictScorer fails the test if the leader's scorer panics. By default, the first panic is only logged.
+	StrictScorer bool
 	// FullLogs makes a failed test print the last 4,000 lines of the logs, with those of raft and gossip. So does
 	// the environment variable HOLDFAST_TEST_LOG, which also sets their level, such as info or debug.
 	FullLogs bool

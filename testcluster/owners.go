@@ -31,11 +31,31 @@ func (c *Cluster) Owner(chain string) int {
 func (c *Cluster) WaitOwner(chain string, except ...int) int {
 	c.t.Helper()
 	owner := 0
-	c.WaitFor(fmt.Sprintf("chain %s has an owner other than %v", chain, except), ownerMax, func() bool {
+	c.waitOwned(chain, false, fmt.Sprintf("chain %s has an owner other than %v", chain, except), func() bool {
 		owner = c.Owner(chain)
 		return owner != 0 && !slices.Contains(except, owner)
 	})
 	return owner
+}
+
+// waitOwned is like WaitFor, but also says if the chain cannot have the kind of owner that the test waits for.
+func (c *Cluster) waitOwned(chain string, byWorker bool, what string, ok func() bool) {
+	c.t.Helper()
+	if poll(ownerMax, waitStep, ok) {
+		return
+	}
+	c.awaited.Store(chain)
+	switch ch := c.newest().Chain(placement.ChainID(chain)); {
+	case ch == nil:
+		what += ": there is no such chain: check its name, and the error of the call that creates it"
+	case byWorker && ch.Spec.Pool == "":
+		what += ": the chain is in no pool: set Pool in its spec, or call WaitOwner"
+	case !byWorker && ch.Spec.Pool != "":
+		what += ": the chain is in a pool: call WaitWorker"
+	case !byWorker && !ch.Spec.Owned:
+		what += ": the chain needs no owner: set Owned in its spec, or Acks for an adapter"
+	}
+	c.t.Fatalf("timeout after %v: %s", ownerMax, what)
 }
 
 // ownerUnsettled returns why the owner of a chain has not settled, or "".
@@ -77,7 +97,7 @@ func (c *Cluster) lingers(err error) {
 func (c *Cluster) checkOwners() {
 	c.checkPrimaries()
 	leader := c.Leader()
-	if leader == 0 {
+	if leader == 0 || !c.hasQuorum(leader) {
 		c.services.Check(nil, nil)
 		return
 	}
@@ -86,4 +106,28 @@ func (c *Cluster) checkOwners() {
 		m := c.member(c.Number(id))
 		return m.running() && c.Connected(leader, m.number) && !m.disk.stalled()
 	})
+}
+
+// hasQuorum reports whether a majority of the voters can store what the leader sends. A voter whose disk hangs
+// still answers heartbeats, so a node can lead without being able to commit.
+func (c *Cluster) hasQuorum(leader int) bool {
+	s, _ := c.member(leader).status()
+	return 2*c.workingVoters(leader) > len(s.Voters)
+}
+
+// workingVoters counts the voters that node i can reach, and whose disks work. A wiped node does not count, although
+// the old node with its id may still have a vote.
+func (c *Cluster) workingVoters(i int) (count int) {
+	known, _ := c.member(i).status()
+	votes := map[string]bool{} // by instance
+	for _, server := range known.Servers {
+		votes[server.Instance] = server.Voter
+	}
+	for _, m := range c.all() {
+		s, ok := m.status()
+		if ok && votes[s.Instance] && c.Connected(i, m.number) && !m.disk.stalled() && !m.process().ending() {
+			count++
+		}
+	}
+	return count
 }

@@ -41,7 +41,7 @@ func (c *Cluster) WorkerOf(chain string) *Worker {
 func (c *Cluster) WaitWorker(chain string, except ...*Worker) *Worker {
 	c.t.Helper()
 	var owner *Worker
-	c.WaitFor(fmt.Sprintf("a worker other than %v owns chain %s", except, chain), ownerMax, func() bool {
+	c.waitOwned(chain, true, fmt.Sprintf("a worker other than %v owns chain %s", except, chain), func() bool {
 		owner = c.WorkerOf(chain)
 		return owner != nil && !slices.Contains(except, owner)
 	})

@@ -151,7 +151,8 @@ func TestFailureWithBrokenScorer(t *testing.T) {
 			c.Settle()
 			c.WaitFor("what never happens", time.Second, func() bool { return false })
 		})
-		if !strings.HasPrefix(out, "timeout after 1s: what never happens") || !strings.Contains(out, "chain a healthy") {
+		before, report, _ := strings.Cut(out, "timeout after 1s: what never happens")
+		if (before != "") != panics || !strings.Contains(report, "chain a is healthy") {
 			t.Errorf("panics: %t; the test has printed:\n%s", panics, out)
 		}
 	}

@@ -34,6 +34,7 @@ type Host struct {
 	// before you call Start.
 	Config agent.Config
 
+	used       agent.Config // what Config was at Start
 	cluster    *Cluster
 	member     *member
 	network    transport.Network
@@ -52,6 +53,7 @@ func (h *Host) Start() *agent.Agent {
 	if chans.Closed(h.configured) {
 		panic("testcluster: Host.Start was called twice")
 	}
+	h.used = h.Config
 	close(h.configured)
 	<-h.started
 	if h.agent == nil { // the configuration is invalid, and the test has failed
@@ -65,7 +67,12 @@ func (h *Host) Listen(network, address string) (net.Listener, error) {
 	if err := h.check("listen", network); err != nil {
 		return nil, err
 	}
-	return h.network.Listen(address)
+	listener, err := h.network.Listen(address)
+	host, _, _ := net.SplitHostPort(address)
+	if err == nil && (host == "localhost" || net.ParseIP(host).IsLoopback()) {
+		return loopback{listener, h, address}, nil
+	}
+	return listener, err
 }
 
 // Dial is like [net.Dialer.DialContext] for "tcp", on the simulated network. All faults between nodes affect it.
@@ -158,6 +165,7 @@ func (h *Host) end(failed bool) {
 	h.cancel()
 	select {
 	case <-h.done:
+		h.checkConfig()
 	case <-time.After(serviceStopMax):
 		h.cluster.failf("the service of node %s still runs %v after the end of its context", h.member.name, serviceStopMax)
 	}

@@ -26,6 +26,7 @@ const (
 func (c *Cluster) WaitFor(what string, most time.Duration, ok func() bool) {
 	c.t.Helper()
 	if !poll(most, waitStep, ok) {
+		c.awaited.Store(what)
 		c.t.Fatalf("timeout after %v: %s", most, what)
 	}
 }
@@ -85,6 +86,7 @@ func (c *Cluster) Settle() {
 			break
 		}
 		if time.Since(began) > settleMax {
+			c.awaited.Store(why)
 			c.t.Fatalf("not settled within %v: %s", settleMax, why)
 		}
 		time.Sleep(settleStep)
@@ -121,6 +123,10 @@ func (c *Cluster) nodeUnsettled(v *fsm.View, leader int, m *member) string {
 	s, running := m.status()
 	switch {
 	case running && c.Connected(leader, m.number):
+		if n != nil && n.Instance != s.Instance {
+			return fmt.Sprintf("node %s has lost its disk, and the old node still has its id: "+
+				"call WaitFor with Readmit after Wipe and Restart", m.name)
+		}
 		if n == nil || n.State != placement.NodeAlive || n.Incarnation != s.Incarnation || !n.Inventoried && !m.external {
 			return fmt.Sprintf("node %s is running, but the state does not show it as alive with an inventory", m.name)
 		}

@@ -1,0 +1,170 @@
+package testcluster
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/findings"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// How much of the state a failed test prints.
+const (
+	findingsShown  = 5
+	chainsShown    = 3
+	scoresShown    = 5
+	decisionsShown = 6
+)
+
+// describeMax limits the questions to the API, in fake time. The node or the test's scorer may be what hangs.
+const describeMax = 20 * time.Second
+
+// describe formats the state for a failed test, in the words of the commands status and chain explain.
+func (c *Cluster) describe() string {
+	ctx, cancel := context.WithTimeout(context.Background(), describeMax)
+	defer cancel()
+	var b strings.Builder
+	v := c.newest()
+	decisions := c.Decisions()
+	fmt.Fprintf(&b, "the state after %s:\n", age(time.Now()))
+	reachable := c.describeFaults(&b)
+	ask := c.Client(cmp.Or(c.Leader(), reachable, 1))
+	now := v.Now
+	if status, err := ask.Status(ctx, client.At(api.Stale)); err != nil {
+		fmt.Fprintf(&b, "  no status: %v\n", err)
+	} else {
+		now = max(now, placement.Time(status.Now))
+		for _, f := range status.Findings[:min(len(status.Findings), findingsShown)] {
+			fmt.Fprintf(&b, "  %s: %s %s %s\n", f.Severity, f.Title, f.Cause, f.Advice)
+		}
+	}
+	if v.Chains.Len() == 0 {
+		b.WriteString("  there are no chains: check the error of the call that creates them\n")
+	}
+	for i, ch := range c.suspects(v) {
+		if i == chainsShown {
+			fmt.Fprintf(&b, "  and %d more chains\n", v.Chains.Len()-i)
+			break
+		}
+		c.describeChain(&b, v, ch)
+		if e, err := ask.Explain(ctx, string(ch.ID), client.At(api.Stale)); err == nil {
+			describeExplanation(&b, e)
+		}
+	}
+	if warnings := c.logs.takeWarnings(); warnings != "" {
+		b.WriteString("the last warnings in the logs, one of each kind:\n" + warnings)
+	}
+	b.WriteString("the last decisions:\n")
+	for _, r := range decisions[max(len(decisions)-decisionsShown, 0):] {
+		d := r.Decision
+		outcome := strings.TrimSuffix(fmt.Sprintf("%s: %s", d.Reason, r.Verdict), ": ")
+		fmt.Fprintf(&b, "%7.0fs ago  %s %s %s %s→%s %s\n",
+			now.Sub(r.At).Seconds(), d.Cause, d.Kind, d.Chain, d.From, d.To, outcome)
+	}
+	return b.String()
+}
+
+// describeFaults writes the faults that the test has not ended. It returns a node that can answer, or 0.
+func (c *Cluster) describeFaults(b *strings.Builder) (reachable int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.group) > 0 || len(c.oneWay) > 0 {
+		b.WriteString("  the network is still cut: the test has not called Heal\n")
+	}
+	for _, m := range c.members {
+		switch {
+		case !m.running():
+			fmt.Fprintf(b, "  node %s is not running\n", m.name)
+		case m.paused:
+			fmt.Fprintf(b, "  node %s is still paused: the test has not called Resume\n", m.name)
+		case m.disk.stalled():
+			fmt.Fprintf(b, "  the disk of node %s still hangs: the test has not called MendDisk\n", m.name)
+		default:
+			reachable = m.number
+		}
+	}
+	for _, w := range c.workers {
+		if w.Running() && (w.paused() || len(w.cuts) > 0) {
+			fmt.Fprintf(b, "  worker %s is still paused or cut off: the test has not called Resume or Heal\n", w)
+		}
+	}
+	return reachable
+}
+
+// suspects returns all chains: first those that a failed wait has named, and then those in trouble.
+func (c *Cluster) suspects(v *fsm.View) []*placement.Chain {
+	awaited, _ := c.awaited.Load().(string)
+	words := strings.FieldsFunc(awaited, func(r rune) bool { return strings.ContainsRune(` ,:"'`, r) })
+	var named, troubled, well []*placement.Chain
+	v.Chains.Ascend("", func(id placement.ChainID, ch *placement.Chain) bool {
+		switch o := v.Owner(id); {
+		case slices.Contains(words, string(id)):
+			named = append(named, ch)
+		case v.HealthOf(ch) != placement.HealthHealthy, len(ch.Moves) > 0, o != nil && (o.Vacant() || o.Yielding != ""):
+			troubled = append(troubled, ch)
+		default:
+			well = append(well, ch)
+		}
+		return true
+	})
+	// A chain that has just moved is the likeliest to wait for a cooldown or a ban.
+	slices.SortStableFunc(well, func(a, b *placement.Chain) int { return cmp.Compare(b.LastRebalance, a.LastRebalance) })
+	return slices.Concat(named, troubled, well)
+}
+
+// describeChain writes a chain's copies and owner, and what the test's code has to do with them.
+func (c *Cluster) describeChain(b *strings.Builder, v *fsm.View, ch *placement.Chain) {
+	if ch.Spec.Pool != "" {
+		fmt.Fprintf(b, "  chain %s is in pool %s", ch.ID, ch.Spec.Pool)
+	} else {
+		fmt.Fprintf(b, "  chain %s is %s, with %d of %d copies", ch.ID, v.HealthOf(ch), v.LiveCount(ch), ch.Spec.Desired)
+	}
+	for _, h := range ch.Holders {
+		fmt.Fprintf(b, "; %s on %s", h.Phase, h.Node)
+		if h.Phase == placement.Ready && !v.Live(ch, &h) {
+			b.WriteString(", but not live")
+		}
+	}
+	o := v.Owner(ch.ID)
+	if !o.Vacant() {
+		fmt.Fprintf(b, "; %s owns it", o.Node)
+	}
+	b.WriteString("\n")
+	switch {
+	case o == nil || ch.Spec.Acks != nil: // it has no Own
+	case o.Yielding != "":
+		b.WriteString("    the owner was asked to yield, and its Own has not returned: it must watch Ownership.Yield\n")
+	case len(o.Backoffs) > 0:
+		fmt.Fprintf(b, "    Own on %s has returned unasked: it must run until Yield, or the end of its context\n",
+			o.Backoffs[0].Node)
+	}
+}
+
+// describeExplanation writes why a chain stays or moves, and the scores of a few nodes.
+func describeExplanation(b *strings.Builder, e *api.Explanation) {
+	if e.Vacant != nil && e.Pool == "" { // in a pool, the text says it
+		fmt.Fprintf(b, "    no owner: %s\n", e.Vacant.Why)
+	}
+	fmt.Fprintf(b, "    why: %s\n", strings.Join(append([]string{e.Text}, e.Waits...), "; "))
+	if len(e.WouldChange) > 0 {
+		fmt.Fprintf(b, "    until: %s\n", strings.Join(e.WouldChange, "; "))
+	}
+	var scores []string
+	for _, node := range slices.Concat(e.Holders, e.Candidates) {
+		text := "has no score"
+		if score := findings.ShownScore(&node); score != nil {
+			text = fmt.Sprintf("scores %.3g", *score)
+		}
+		scores = append(scores, node.Node+" "+cmp.Or(string(node.Why), text))
+	}
+	if len(scores) > 0 {
+		fmt.Fprintf(b, "    nodes: %s\n", strings.Join(scores[:min(len(scores), scoresShown)], "; "))
+	}
+}

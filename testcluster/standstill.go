@@ -1,0 +1,112 @@
+package testcluster
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"regexp"
+	"runtime"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	standstillAfter = 10 * time.Second // of real time; a standstill is noticed within twice that
+	stacksMaxBytes  = 64 << 20
+	blockersShown   = 5
+)
+
+const standstillText = `testcluster: %s: simulated time has stood still for %v of real time.
+It passes only while all goroutines wait for a channel, a timer or the simulated network. These do not:
+%sMutex: hold none across a sleep or a network call, such as shard.Use; lock with a channel of capacity 1.
+IO wait: use no real socket, as httptest does; use Host.Listen, Host.Dial and Cluster.Dial.
+chan, select: make the channel inside synctest.Test. running, runnable: let a loop that polls sleep.
+The test goes on. In a debugger, or on a busy machine, ignore this.
+`
+
+// Parts of a goroutine's stack trace.
+var (
+	stackHeader  = regexp.MustCompile(`^goroutine (\d+) .*?\[([^,\]]+).*, synctest bubble (\d+)`)
+	stackFrame   = regexp.MustCompile(`(?m)^(?:created by )?(.+)\n\t(.+:\d+)`)
+	stackCreator = regexp.MustCompile(`created by (\S+) in goroutine (\d+)`)
+)
+
+// standstill explains why the time of a bubble does not pass. It never fails the test. It writes to standard error,
+// because Go prints the log of a test only when that ends.
+type standstill struct {
+	test, bubble string
+	ticks        atomic.Int64 // grows while simulated time passes
+	ended        atomic.Bool
+}
+
+// watchStandstill watches the caller's bubble, until ended is set.
+func watchStandstill(test string) *standstill {
+	s := &standstill{test: test}
+	header := stackHeader.FindStringSubmatch(string(debug.Stack()))
+	if header == nil {
+		fmt.Fprintf(os.Stderr, "testcluster: %s runs in real time: call Start inside synctest.Test\n", test)
+		return s
+	}
+	s.bubble = header[3]
+	s.ticks.Add(1) // publishes the fields to check
+	// A goroutine or a timer that starts here would belong to the bubble, and stand still with it. A cleanup runs
+	// outside of every bubble, so its timers are real.
+	runtime.AddCleanup(new(*int), (*standstill).check, s)
+	runtime.GC()
+	return s
+}
+
+// check prints what blocks unless simulated time passes soon. Otherwise it checks again.
+func (s *standstill) check() {
+	ticks := s.ticks.Load()
+	time.AfterFunc(standstillAfter, func() {
+		switch {
+		case s.ended.Load():
+		case s.ticks.Load() != ticks:
+			s.check()
+		default:
+			fmt.Fprintf(os.Stderr, standstillText, s.test, standstillAfter, s.blockers())
+		}
+	})
+}
+
+// blockers lists the goroutines that keep the time of the bubble from passing.
+func (s *standstill) blockers() string {
+	buf := make([]byte, stacksMaxBytes)
+	all := "\n\n" + string(buf[:runtime.Stack(buf, true)])
+	var lines []string
+	for stack := range strings.SplitSeq(all, "\n\n") {
+		header := stackHeader.FindStringSubmatch(stack)
+		if header == nil || header[3] != s.bubble || strings.Contains(header[2], "(durable)") {
+			continue
+		}
+		where := usersLine(stack)
+		if creator := stackCreator.FindStringSubmatch(stack); where == "" && creator != nil {
+			_, parent, _ := strings.Cut(all, "\n\ngoroutine "+creator[2]+" ")
+			parent, _, _ = strings.Cut(parent, "\n\n")
+			where = fmt.Sprintf("started by %s, whose caller is now at %s",
+				creator[1], cmp.Or(usersLine(parent), "no line of yours"))
+		}
+		lines = append(lines, fmt.Sprintf("  %s: %s\n", header[2], where))
+	}
+	slices.Sort(lines)
+	lines = slices.Compact(lines)
+	return strings.Join(lines[:min(len(lines), blockersShown)], "")
+}
+
+// usersLine returns the innermost line of a stack that is in a test or in the tested module, or "".
+func usersLine(stack string) string {
+	module := "main."
+	if info, ok := debug.ReadBuildInfo(); ok {
+		module = cmp.Or(info.Main.Path, module)
+	}
+	for _, frame := range stackFrame.FindAllStringSubmatch(stack, -1) {
+		if strings.HasPrefix(frame[1], module) || strings.Contains(frame[2], "_test.go:") {
+			return frame[2]
+		}
+	}
+	return ""
+}

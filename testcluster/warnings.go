@@ -1,0 +1,78 @@
+package testcluster
+
+import (
+	"net"
+	"reflect"
+	"strings"
+
+	"github.com/holdfast-cluster/holdfast/internal/scoring"
+)
+
+// warnf logs a warning, once for each format: all nodes run the same code.
+func (c *Cluster) warnf(format string, args ...any) {
+	if _, logged := c.warned.LoadOrStore(format, true); !logged {
+		c.t.Logf("warning: "+format, args...)
+	}
+}
+
+// checkScorer reports the first panic of a scorer. The node survives it, so the test might never notice. Only the
+// leader has the stack, and forgets it with its term.
+func (c *Cluster) checkScorer() {
+	leader := c.Leader()
+	if leader == 0 {
+		return
+	}
+	node := c.Node(leader).Node()
+	if node == nil { // it has just been restarted
+		return
+	}
+	f := scoring.Find(node.ScorerReport().Faults, scoring.FaultPanic)
+	if f == nil || c.panicked.Swap(true) {
+		return
+	}
+	stack := f.Stack[strings.Index(f.Stack, "\npanic(")+1:]
+	stack, _, _ = strings.Cut(stack, "\n"+reflect.TypeFor[scoring.Watch]().PkgPath()) // the rest is the scheduler's
+	if c.opts.StrictScorer {
+		c.failf("the scorer's %s\n%s", f.Example, stack)
+	} else {
+		c.warnf("the scorer's %s; Options.StrictScorer makes that a failure\n%s", f.Example, stack)
+	}
+}
+
+// checkConfig warns if the service has changed its Config too late. The service must have returned.
+func (h *Host) checkConfig() {
+	for field, was := range reflect.ValueOf(h.used).Fields() {
+		is := reflect.ValueOf(h.Config).FieldByIndex(field.Index)
+		same := true
+		switch was.Kind() {
+		case reflect.Struct: // the hooks, which a service cannot set
+		case reflect.Func, reflect.Pointer:
+			same = was.Pointer() == is.Pointer()
+		case reflect.Interface: // its value may contain functions, which cannot be compared
+			same = reflect.TypeOf(was.Interface()) == reflect.TypeOf(is.Interface())
+		default:
+			same = reflect.DeepEqual(was.Interface(), is.Interface())
+		}
+		if !same {
+			h.cluster.warnf("the service of node %s has changed Config.%s after Start, which has no effect",
+				h.member.name, field.Name)
+		}
+	}
+}
+
+// loopback is a listener that other machines could not reach on a real network.
+type loopback struct {
+	net.Listener
+	host    *Host
+	address string
+}
+
+// Accept implements [net.Listener]. It warns of a connection from another machine.
+func (l loopback) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	if err == nil && !strings.HasPrefix(conn.RemoteAddr().String(), l.host.IP+":") {
+		l.host.cluster.warnf("another machine has reached %s on node %s, which a real network would not allow: "+
+			"listen on Host.IP", l.address, l.host.member.name)
+	}
+	return conn, err
+}

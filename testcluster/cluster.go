@@ -40,6 +40,8 @@ type Cluster struct {
 	awaited    atomic.Value // a string: what the test has waited for in vain
 	standstill *standstill
 
+	checkedLeader int // at the last call of checkOwners
+
 	mu      sync.Mutex // never held while waiting
 	members []*member
 	workers []*Worker

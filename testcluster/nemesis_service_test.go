@@ -117,20 +117,40 @@ func TestLastFaultChangesPrimary(t *testing.T) {
 	})
 }
 
-// A chain cannot get an owner while one voter is down and the disk of another hangs. That must not fail the test.
-func TestNoOwnerIsExpectedWithoutQuorum(t *testing.T) {
+// A wiped owner gets no successor while no majority can write, or while a new leader waits out its lease.
+// That must not fail the test.
+func TestOwnerIsNotExpectedTooSoon(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		c := testcluster.Start(t, testcluster.Options{Config: func(_ int, cfg *agent.Config) { cfg.Own = obey }})
-		putOwned(t, c)
-		c.Settle()
-		owner := c.WaitOwner("a")
-		c.Kill(owner)
-		third := 1 + 2 + 3 - owner - c.WaitLeader()
-		c.Advance(2 * time.Second)
-		c.StallDisk(third)
-		c.Advance(9 * time.Second)
-		c.MendDisk(third)
-		c.WaitOwner("a")
-	})
+	for name, delay := range map[string]func(c *testcluster.Cluster){
+		"no quorum": func(c *testcluster.Cluster) {
+			leader := c.WaitLeader()
+			c.Advance(4 * time.Second)
+			c.StallDisk(leader)
+			c.Advance(7 * time.Second)
+			c.MendDisk(leader)
+		},
+		"transfer": func(c *testcluster.Cluster) {
+			c.WaitFor("the old node is removed", time.Minute, c.Readmit)
+			c.Advance(10 * time.Second)
+			if err := c.Node(c.WaitLeader()).Node().Transfer(context.Background(), "", "test"); err != nil {
+				t.Error(err)
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := testcluster.Start(t, testcluster.Options{Config: func(_ int, cfg *agent.Config) { cfg.Own = obey }})
+				if name == "transfer" {
+					c.Client().PatchConfig(t.Context(), map[string]any{"lease_ttl": "30s"})
+				}
+				putOwned(t, c)
+				c.Settle()
+				owner := c.WaitOwner("a")
+				c.Wipe(owner)
+				c.Restart(owner)
+				delay(c)
+				c.WaitOwner("a")
+			})
+		})
+	}
 }

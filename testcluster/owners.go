@@ -97,7 +97,11 @@ func (c *Cluster) lingers(err error) {
 func (c *Cluster) checkOwners() {
 	c.checkPrimaries()
 	leader := c.Leader()
-	if leader == 0 || !c.hasQuorum(leader) {
+	// A transfer may fall between two checks. The new leader may have to wait a whole lease again, as after an
+	// election (Expiry, docs/internals/rules.md#o4).
+	changed := leader != c.checkedLeader
+	c.checkedLeader = leader
+	if leader == 0 || changed || !c.hasQuorum(leader) {
 		c.services.Check(nil, nil)
 		return
 	}

@@ -48,7 +48,10 @@ func (r *Runtime) Status() Status {
 	s.Voters = slices.Grow(s.Voters, len(s.Servers))
 	for _, one := range s.Servers {
 		if one.Voter {
-			s.Voters = append(s.Voters, r.voterName(one))
+			if s.Leader == nil { // otherwise a voter that the state lacks was removed, and its id may be taken
+				one.Node = r.voterName(one)
+			}
+			s.Voters = append(s.Voters, one.Node)
 		}
 	}
 	slices.Sort(s.Voters)

@@ -22,6 +22,7 @@ type chain struct {
 	copies   []Copy                 // as last listed, sorted
 	listed   stamp                  // of the listing that returned copies
 	waited   int                    // see reportsUpload
+	futile   int                    // jobs that have succeeded since copies last changed
 	job      *job                   // at work; nil = none
 	retry    *retry                 // nil = the last job did not fail
 	plan     Plan                   // from the last comparison

@@ -230,6 +230,28 @@ func (r *run) clearJob(c *chain) {
 	r.markChanged(c)
 }
 
+// futileMax is how many jobs of a chain may succeed without a pause while its copies stay the same.
+const futileMax = 3
+
+// paceFutile delays the next job of a chain whose jobs succeed without an effect, or the node would repeat them in
+// a busy loop. That counts as no failure, because a runner may list its changes late.
+func (r *run) paceFutile(c *chain) {
+	c.futile++
+	if c.futile < futileMax {
+		return
+	}
+	c.retry = &retry{next: time.Now().Add(min(time.Duration(c.futile)*10*time.Millisecond, time.Second))}
+	if c.futile > futileMax {
+		return
+	}
+	if pull := c.job.pull; pull != nil {
+		r.cfg.Logger.Warn("the runner's Pull succeeds, but its Held lists no copy with this epoch and hash",
+			"chain", c.id, "epoch", pull.Epoch, "sha256", pull.SHA256())
+	} else {
+		r.cfg.Logger.Warn("the runner's Drop succeeds, but its Held still lists the copy", "chain", c.id)
+	}
+}
+
 // finishJob handles the result of a job. After a success the job stays until a listing
 // confirms it.
 func (r *run) finishJob(c *chain, j *job, err error, now time.Time) {

@@ -114,11 +114,13 @@ func (r *run) setCopies(c *chain, copies []Copy, at stamp) {
 		return
 	}
 	c.listed = at
-	if c.job != nil && c.job.settled != 0 && c.job.settled <= at.number {
-		r.clearJob(c)
-	}
 	if !slices.Equal(c.copies, copies) {
 		c.waited = 0
+		c.futile = 0
+	}
+	if c.job != nil && c.job.settled != 0 && c.job.settled <= at.number {
+		r.paceFutile(c)
+		r.clearJob(c)
 	}
 	if !slices.Equal(c.copies, copies) || len(c.plan.Reports) > 0 {
 		c.copies = slices.Clone(copies)

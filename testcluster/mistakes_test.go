@@ -30,6 +30,11 @@ type brokenRunner struct{ slowRunner }
 
 func (*brokenRunner) Pull(context.Context, holder.Assignment) error { return errors.New("no bucket") }
 
+// forgetfulRunner never lists what it has pulled.
+type forgetfulRunner struct{ slowRunner }
+
+func (*forgetfulRunner) Pull(context.Context, holder.Assignment) error { return nil }
+
 // The output of a test with an ordinary mistake must name that mistake. Use -v to read the outputs.
 func TestFailureNamesMistake(t *testing.T) {
 	t.Parallel()
@@ -69,6 +74,10 @@ func TestFailureNamesMistake(t *testing.T) {
 		"many copies": {spec: api.Spec{Desired: new(5)}, want: "1 of 5 copies"},
 		"constraint":  {spec: api.Spec{Require: []string{"zone=mars"}}, want: "zone=mars"},
 		"no adapter":  {spec: api.Spec{Acks: new(1)}, want: "adapter"},
+		"Held is empty": {
+			config: func(_ int, cfg *agent.Config) { cfg.Runner = new(forgetfulRunner) },
+			want:   "Held lists no copy",
+		},
 		"no Acks": {
 			config: func(_ int, cfg *agent.Config) { cfg.Adapter = memstore.New(func(error) {}).Adapter("n1") },
 			want:   "holds only chains with acks",

@@ -36,6 +36,7 @@ type Cluster struct {
 	lingered   atomic.Int64 // how many calls of Own have outlived the start of a successor
 	randomRuns uint64       // calls of RandomFaults
 	warned     sync.Map     // the formats of the warnings that were logged
+	ports      sync.Map     // on which services have listened
 	panicked   atomic.Bool  // a panic of the scorer was reported
 	awaited    atomic.Value // a string: what the test has waited for in vain
 	standstill *standstill

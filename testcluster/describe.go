@@ -34,7 +34,11 @@ func (c *Cluster) describe() string {
 	v := c.newest()
 	decisions := c.Decisions()
 	fmt.Fprintf(&b, "the state after %s:\n", age(time.Now()))
+	if leader := c.Leader(); leader != 0 {
+		fmt.Fprintf(&b, "  node %s leads\n", c.ID(leader))
+	}
 	reachable := c.describeFaults(&b)
+	c.describeServices(&b)
 	ask := c.Client(cmp.Or(c.Leader(), reachable, 1))
 	now := v.Now
 	if status, err := ask.Status(ctx, client.At(api.Stale)); err != nil {
@@ -46,7 +50,7 @@ func (c *Cluster) describe() string {
 		}
 	}
 	if v.Chains.Len() == 0 {
-		b.WriteString("  there are no chains: check the error of the call that creates them\n")
+		b.WriteString("  there are no chains; if the test creates some, check the error of that call\n")
 	}
 	for i, ch := range c.suspects(v) {
 		if i == chainsShown {
@@ -96,6 +100,18 @@ func (c *Cluster) describeFaults(b *strings.Builder) (reachable int) {
 		}
 	}
 	return reachable
+}
+
+// describeServices writes where the test's services can be dialed.
+func (c *Cluster) describeServices(b *strings.Builder) {
+	var ports []string
+	for port := range c.ports.Range {
+		ports = append(ports, fmt.Sprint(port))
+	}
+	slices.Sort(ports)
+	if len(ports) > 0 {
+		fmt.Fprintf(b, "  the service listens on port %s\n", findings.List(ports))
+	}
 }
 
 // suspects returns all chains: first those that a failed wait has named, and then those in trouble.
@@ -152,7 +168,7 @@ func describeExplanation(b *strings.Builder, e *api.Explanation) {
 	if e.Vacant != nil && e.Pool == "" { // in a pool, the text says it
 		fmt.Fprintf(b, "    no owner: %s\n", e.Vacant.Why)
 	}
-	fmt.Fprintf(b, "    why: %s\n", strings.Join(append([]string{e.Text}, e.Waits...), "; "))
+	fmt.Fprintf(b, "    placement: %s\n", strings.Join(append([]string{e.Text}, e.Waits...), "; "))
 	if len(e.WouldChange) > 0 {
 		fmt.Fprintf(b, "    until: %s\n", strings.Join(e.WouldChange, "; "))
 	}

@@ -31,7 +31,11 @@ func (c *Cluster) Owner(chain string) int {
 func (c *Cluster) WaitOwner(chain string, except ...int) int {
 	c.t.Helper()
 	owner := 0
-	c.waitOwned(chain, false, fmt.Sprintf("chain %s has an owner other than %v", chain, except), func() bool {
+	what := fmt.Sprintf("chain %s has an owner", chain)
+	if len(except) > 0 {
+		what += fmt.Sprintf(" other than %v", except)
+	}
+	c.waitOwned(chain, false, what, func() bool {
 		owner = c.Owner(chain)
 		return owner != 0 && !slices.Contains(except, owner)
 	})

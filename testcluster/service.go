@@ -68,7 +68,10 @@ func (h *Host) Listen(network, address string) (net.Listener, error) {
 		return nil, err
 	}
 	listener, err := h.network.Listen(address)
-	host, _, _ := net.SplitHostPort(address)
+	host, port, _ := net.SplitHostPort(address)
+	if err == nil {
+		h.cluster.ports.Store(port, true)
+	}
 	if err == nil && (host == "localhost" || net.ParseIP(host).IsLoopback()) {
 		return loopback{listener, h, address}, nil
 	}

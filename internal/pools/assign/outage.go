@@ -1,6 +1,7 @@
 package assign
 
 import (
+	"maps"
 	"math"
 	"slices"
 	"time"
@@ -140,7 +141,8 @@ func (p *Pool) settleMoves(v *placement.View, now placement.Time) {
 	all := max(proofOfAll, few)
 	var proof time.Duration
 	out.open = 0
-	for id, m := range out.moves {
+	for _, id := range slices.Sorted(maps.Keys(out.moves)) {
+		m := out.moves[id]
 		o := v.Owner(id)
 		switch ran := p.runsFor(o, now); {
 		case o == nil || now.Sub(m.began) >= placement.CrashMemory: // or one chain could stop balance for good

@@ -219,6 +219,29 @@ func TestSilentLeaderIsReplacedAtTheTimeout(t *testing.T) {
 	}
 }
 
+// A leader must outlast a silence that is too short for its followers to give up on it, and step down in a longer one.
+func TestLeaderOutlastsShortSilence(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *world) {
+		leader := w.allVote(3)
+		w.until("all run with the usual heartbeat", time.Minute, w.allRun(tuning.Harmless))
+		term := leader.node.Status().Term
+		for round := range 12 {
+			w.net.Partition([]string{leader.name})
+			advance(tuning.Harmless * 6 / 10)
+			w.net.Heal()
+			advance(2 * time.Second)
+			if status := leader.node.Status(); !status.IsLeader || status.Term != term {
+				t.Fatalf("silence %d has ended the term", round)
+			}
+		}
+		w.net.Partition([]string{leader.name})
+		advance(tuning.Harmless + 20*time.Millisecond)
+		if leader.node.consensus.IsLeader() {
+			t.Error("it leads on after a whole timeout")
+		}
+	})
+}
+
 // Early elections must also work between distant voters.
 func TestEarlyElectionAtDistance(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {

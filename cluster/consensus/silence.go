@@ -6,8 +6,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-
-	"github.com/holdfast-cluster/holdfast/cluster/tuning"
 )
 
 // pauseShare is the part of the heartbeat timeout by which a late timer shows that this process did not run.
@@ -55,5 +53,6 @@ func (s *server) unheard() time.Duration {
 	return min(time.Since(s.raft.LastContact()), time.Since(s.streams.lastRead(leader)))
 }
 
-// overdue reports whether the leader has been silent for longer than it may lead without an answer.
-func (s *server) overdue() bool { return s.unheard() >= tuning.Lease(s.heartbeat) }
+// overdue reports whether the leader has been silent for so long that this follower asks the other voters.
+// That is before the timeout, so that the streams to them are open when their answers count.
+func (s *server) overdue() bool { return s.unheard() >= s.heartbeat*2/3 }

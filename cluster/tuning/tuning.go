@@ -24,7 +24,7 @@ const (
 	writeFactor = 10 // an election takes several synced writes on both sides
 	tripFactor  = 10 // a vote takes one round trip, a lease several
 	// The timers of the leader and of a follower may be late at the same time:
-	// 1/HeartbeatsSent + 2/lagFactor must stay below the lease of 2/3.
+	// 1/HeartbeatsSent + 2/lagFactor must stay below 2/3, from where a follower asks the others about its leader.
 	lagFactor = 5
 )
 
@@ -76,8 +76,9 @@ func Below(heartbeat time.Duration) time.Duration {
 // Above returns the next longer step, or the longest if there is none.
 func Above(heartbeat time.Duration) time.Duration { return Step(heartbeat + 1) }
 
-// Lease returns how long a leader stays leader without hearing from a majority.
-func Lease(heartbeat time.Duration) time.Duration { return heartbeat * 2 / 3 }
+// Lease returns how long a leader stays leader without hearing from a majority. It is the longest that raft
+// allows, because a leader that gives up before its followers do turns a short loss of packets into an election.
+func Lease(heartbeat time.Duration) time.Duration { return heartbeat }
 
 // Measurements are the recent maxima of one voter.
 type Measurements struct {

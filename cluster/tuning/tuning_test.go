@@ -33,14 +33,14 @@ func TestReport(t *testing.T) {
 	}
 }
 
-// The steps must match docs/internals/rules.md#s17, and a lease must be two thirds of a heartbeat.
+// The steps must match docs/internals/rules.md#s17, and a lease must be a whole heartbeat timeout.
 func TestSteps(t *testing.T) {
 	want := []time.Duration{150 * ms, 300 * ms, 600 * ms, 1000 * ms, 2500 * ms, 5000 * ms}
 	for i, step := range want {
 		if got := Step(step); got != step {
 			t.Errorf("step of %v: got %v", step, got)
 		}
-		if got := Lease(step); got != step*2/3 {
+		if got := Lease(step); got != step {
 			t.Errorf("lease of %v: got %v", step, got)
 		}
 		if got, next := Above(step), want[min(i+1, len(want)-1)]; got != next {

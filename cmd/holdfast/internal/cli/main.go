@@ -21,6 +21,8 @@ func Main(version string) {
 		Environ: os.Environ(), Now: now, Executable: os.Executable, Hostname: os.Hostname,
 		AbortOnPanic: func() { debug.SetTraceback("crash") },
 		Version:      version,
+		// Children would inherit an ignored signal, but get the default handling of a caught one.
+		CatchBrokenPipe: func() { signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) },
 	}
 	code := run(ctx, p, os.Args[1:])
 	stop()

@@ -11,7 +11,11 @@ import (
 
 // QueueOutput puts a queue before each output, so that a command which runs for long never waits for their
 // readers. [Program.Exit] closes the queues. format is that of the command's log, or nil for plain text.
+// The command also outlives those readers.
 func (p *Program) QueueOutput(format func(io.Writer) slog.Handler) {
+	if p.CatchBrokenPipe != nil {
+		p.CatchBrokenPipe()
+	}
 	notice := func(dropped int) string {
 		if format == nil {
 			return fmt.Sprintf("%d lines are missing, because nobody read them\n", dropped)

@@ -30,6 +30,8 @@ type Program struct {
 	// AbortOnPanic, if set, makes a panic end the process by SIGABRT. Go's own exit code is that of
 	// an invalid setting, after which a supervisor does not restart a node.
 	AbortOnPanic func()
+	// CatchBrokenPipe, if set, keeps a write to an output without a reader from ending the process.
+	CatchBrokenPipe func()
 	// Network, if set, changes how commands reach a cluster.
 	Network func(*http.Transport)
 	// Observer, if set, checks the nodes that a benchmark runs in this process.

@@ -19,6 +19,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster"
 	"github.com/holdfast-cluster/holdfast/content"
 	"github.com/holdfast-cluster/holdfast/internal/pools/dispatch"
+	"github.com/holdfast-cluster/holdfast/internal/sys/backlog"
 	"github.com/holdfast-cluster/holdfast/internal/sys/diskerr"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
@@ -229,6 +230,7 @@ type running struct {
 	content   *content.Service // nil without the filestore
 	workers   *dispatch.Dispatcher
 	api       *server.Server
+	backlog   *backlog.Watch
 	own       *service // the API port
 	forwarded *service // the API on the node port
 	pulls     *service // content on the node port; nil without the filestore
@@ -269,6 +271,9 @@ func (a *Agent) assemble() (*running, error) {
 	}
 	r.own = newService("API port", "http", meter, handler)
 	r.forwarded = newService("API on the node port", "node", meter, handler.Peers())
+	r.backlog = &backlog.Watch{Now: a.awake, Long: func() time.Duration { return b.View().Config.RequestTTL / 2 }}
+	r.backlog.Attach(r.own.http)
+	r.backlog.Attach(r.forwarded.http)
 	r.own.http.ErrorLog = stdlog.New(httpLog{a.log}, "", 0)
 	a.node.Store(r.node)
 	return r, nil
@@ -335,6 +340,7 @@ func (r *running) run(ctx context.Context) error {
 	defer endNode()
 	nodeEnded := make(chan error, 1)
 	r.parts.Go(func() { nodeEnded <- r.node.Run(nodeCtx) })
+	r.parts.Go(func() { r.backlog.Run(nodeCtx) })
 	workersCtx, endWorkers := context.WithCancel(nodeCtx)
 	defer endWorkers()
 	r.launch(func() error { return r.workers.Run(workersCtx) })

@@ -98,6 +98,9 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	x, p := s.open(out, r, rt)
 	defer x.release()
 	defer out.leaveGate()
+	if p == nil {
+		p = x.refuseQueued()
+	}
 	if p != nil {
 		s.writeProblem(out, p)
 		return

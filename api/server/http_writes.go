@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"net/http"
 	"strconv"
 	"strings"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/feature/levelcap"
+	"github.com/holdfast-cluster/holdfast/internal/sys/backlog"
 )
 
 // reasonOf returns the reason of a write from the body or the query.
@@ -49,6 +51,22 @@ func (x *exchange) lossReason(body api.NullString, allowLoss bool) (string, erro
 		return "", p
 	}
 	return x.requiredReason(body, "allow_data_loss")
+}
+
+// refuseQueued refuses a write that may have waited during a long pause of this node. Its caller may have finished it
+// elsewhere, so long ago that the key has expired (docs/internals/rules.md#s20). A caller that still waits retries.
+func (x *exchange) refuseQueued() *api.Problem {
+	uploads := x.route.long && x.route.method != http.MethodGet
+	usesKey := x.route.path == lookupPath && x.route.method == http.MethodPost
+	writes := x.route.kind == write || uploads || usesKey
+	if !writes || !backlog.Queued(x.r.Context()) {
+		return nil
+	}
+	code := api.NotReady
+	if x.forwarded {
+		code = api.NoLeader // the other node then retries by itself
+	}
+	return api.NewProblem(code, "this node was paused, and the write may be outdated: send it again if it is not")
 }
 
 // propose commits an operation with the request's idempotency key. A refusal is an error.

@@ -96,6 +96,7 @@ func (s *session) pause(ctx context.Context) bool {
 func (s *session) exchange(ctx context.Context, in *api.SyncRequest) *reply {
 	to, wait, replies := s.servers.present(), time.Duration(in.WaitMS)*time.Millisecond, make(chan *reply, 1)
 	asking, cancel := context.WithTimeout(ctx, wait+abandonedMax)
+	asking, s.servers.peer = s.servers.choice.Track(asking)
 	body, err := json.Marshal(in)
 	if err != nil {
 		cancel()
@@ -212,6 +213,9 @@ func (s *session) turnAway(err error) {
 		go s.log.Warn("cannot sync with the servers: trying again", "server", s.servers.present().url, "error", err)
 	}
 	s.servers.advance()
+	if p, ok := errors.AsType[*api.Problem](err); !ok || p.Status >= http.StatusInternalServerError {
+		s.servers.avoid()
+	}
 }
 
 // succeeded ends a series of failures.

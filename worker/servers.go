@@ -45,6 +45,8 @@ type servers struct {
 
 	dialer   *trust.Dialer // nil with the user's client
 	refusals *trust.Refusals
+	choice   resolve.Choice
+	peer     func() string // returns the "ip:port" that the last request has reached
 
 	list       []*server // the configured ones, and then the fallbacks; both in random order
 	configured int
@@ -164,6 +166,14 @@ func (s *servers) advance() {
 	}
 	for s.at = (s.at + 1) % len(s.list); !s.present().usable.Load(); {
 		s.at = (s.at + 1) % len(s.list)
+	}
+}
+
+// avoid keeps later requests from the node of the last one, because a name or a TCP balancer may stand for several.
+func (s *servers) avoid() {
+	s.choice.Avoid(s.peer())
+	if s.configured == 1 && s.at == 0 {
+		s.http.CloseIdleConnections()
 	}
 }
 

@@ -110,9 +110,13 @@ type call struct {
 	from    string // of a PutChain
 	at      int    // the address of the last attempt
 
+	peer   func() string // returns the "ip:port" that the last attempt has reached
+	leaves int           // how often it has left a node behind a shared address
+
 	verbatim  bool // of a PutChain
 	restoring bool // of a PutChain
 	once      bool // it is not retried
+	ownNode   bool // only the node of the caller can answer it
 
 	follows     bool // it waits for changes, so a long silence is normal
 	wantsLeader bool // it is stale, but prefers a node that knows a leader

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/internal/sys/resolve"
 )
 
 // Times of a check. With quietCall, a call leaves a silent node after 0.9 s.
@@ -24,6 +25,14 @@ const (
 	healthy
 )
 
+// subject is the node in doubt. A client with only one address names it by the fields after at.
+type subject struct {
+	at       int
+	peer     string // "ip:port"
+	balanced bool   // there is no other peer
+	leaves   int    // see call.leaves
+}
+
 // check is one comparison of a node with the others. Concurrent requests to that node share it.
 type check struct {
 	done    chan struct{}
@@ -35,7 +44,7 @@ type check struct {
 
 // check returns the health of all nodes, at most maxAge old, or nil if ctx ends first. The others count as
 // silent if the node at is healthy.
-func (c *Client) check(ctx context.Context, at int, maxAge time.Duration) []health {
+func (c *Client) check(ctx context.Context, at subject, maxAge time.Duration) []health {
 	c.mu.Lock()
 	ch := c.checks[at]
 	if ch == nil || (ch.nodes != nil && time.Since(ch.ended) >= maxAge) {
@@ -53,7 +62,7 @@ func (c *Client) check(ctx context.Context, at int, maxAge time.Duration) []heal
 	ch.waiting--
 	if ch.waiting == 0 && ch.nodes == nil { // no probe outlives the last request
 		ch.cancel()
-		c.checks[at] = nil
+		delete(c.checks, at)
 	}
 	if ctx.Err() != nil {
 		return nil
@@ -61,13 +70,17 @@ func (c *Client) check(ctx context.Context, at int, maxAge time.Duration) []heal
 	return ch.nodes
 }
 
-func (c *Client) startCheck(at int) *check {
+func (c *Client) startCheck(at subject) *check {
 	ctx, cancel := context.WithTimeout(context.Background(), defaultTimeout)
 	ch := &check{done: make(chan struct{}), cancel: cancel}
 	go func() {
 		defer close(ch.done)
 		defer cancel()
-		nodes := c.compare(ctx, at)
+		grace := graceMin
+		if at.balanced {
+			grace = graceBalanced
+		}
+		nodes := compare(ctx, at.at, c.probes(ctx, at), grace)
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		ch.nodes = nodes
@@ -76,17 +89,32 @@ func (c *Client) startCheck(at int) *check {
 	return ch
 }
 
+// probes returns a probe for each node of a check.
+func (c *Client) probes(ctx context.Context, of subject) (probes []func() health) {
+	if len(c.addrs) == 1 {
+		for _, peer := range c.peers(of) {
+			probes = append(probes, func() health { return c.probe(resolve.Only(ctx, peer), c.prober(peer), 0) })
+		}
+		return probes
+	}
+	ctx, _ = c.choice.Track(ctx)
+	for at := range c.addrs {
+		probes = append(probes, func() health { return c.probe(ctx, c.http, at) })
+	}
+	return probes
+}
+
 // compare probes one node and, unless that is healthy, all others. It has no fixed time limit for an answer,
 // because all nodes may be slow or far away: a node is silent if it takes twice as long as another one.
-func (c *Client) compare(ctx context.Context, at int) []health {
+func compare(ctx context.Context, at int, probes []func() health, grace time.Duration) []health {
 	type answer struct {
 		from   int
 		health health
 	}
-	answers := make(chan answer, len(c.addrs)+1)
-	ask := func(i int) { answers <- answer{i, c.probe(ctx, i)} }
+	answers := make(chan answer, len(probes)+1)
+	ask := func(i int) { answers <- answer{i, probes[i]()} }
 	go ask(at)
-	nodes := make([]health, len(c.addrs))
+	nodes := make([]health, len(probes))
 	begin := time.Now()
 	others := time.After(headStart)
 	var end <-chan time.Time
@@ -102,7 +130,7 @@ func (c *Client) compare(ctx context.Context, at int) []health {
 			nodes[a.from] = a.health
 			took := time.Since(begin) - headStart
 			if end == nil && a.health != silent && a.from != at {
-				end = time.After(max(took, graceMin))
+				end = time.After(max(took, grace))
 			}
 		case <-end:
 			return nodes
@@ -114,12 +142,12 @@ func (c *Client) compare(ctx context.Context, at int) []health {
 }
 
 // probe asks a node whether it knows a leader. All releases answer that without a token, and beyond their limits.
-func (c *Client) probe(ctx context.Context, at int) health {
+func (c *Client) probe(ctx context.Context, over *http.Client, at int) health {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, c.addrs[at].String()+"/readyz?leader=1", http.NoBody)
 	if err != nil {
 		return silent
 	}
-	resp, err := c.http.Do(req)
+	resp, err := over.Do(req)
 	if err != nil {
 		return silent
 	}

@@ -33,8 +33,10 @@ type Client struct {
 	// have not gone there directly.
 	writer, forwarded atomic.Int64
 
-	mu     sync.Mutex // guards the elements of checks
-	checks []*check   // the latest one of each address; nil if the client does not check its nodes
+	mu      sync.Mutex              // guards the elements of checks and probers
+	checks  map[subject]*check      // the latest one of each; nil if the client does not check its nodes
+	probers map[string]*http.Client // see prober
+	choice  resolve.Choice
 
 	http     *http.Client
 	token    string
@@ -105,8 +107,9 @@ func New(addrs []string, opts ...Option) (*Client, error) {
 	// With a limit of connections, a probe could wait behind the very request that it is sent for.
 	transport, ok := c.http.Transport.(*http.Transport)
 	limited := ok && transport.MaxConnsPerHost > 0
-	if len(c.addrs) > 1 && !limited {
-		c.checks = make([]*check, len(c.addrs))
+	if !limited {
+		c.checks = map[subject]*check{}
+		c.probers = map[string]*http.Client{}
 	}
 	return c, nil
 }
@@ -121,7 +124,15 @@ func (c *Client) demote(at int) {
 }
 
 // Close closes idle connections.
-func (c *Client) Close() { c.http.CloseIdleConnections() }
+func (c *Client) Close() {
+	c.http.CloseIdleConnections()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, prober := range c.probers {
+		prober.CloseIdleConnections()
+	}
+	clear(c.probers)
+}
 
 func parseAddr(a string) (*url.URL, error) {
 	s := strings.TrimSpace(a)

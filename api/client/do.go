@@ -123,6 +123,9 @@ func (c *Client) tryOne(ctx context.Context, k *call, at int, try attempt) error
 	overdue := errors.Is(ctx.Err(), context.DeadlineExceeded) && deadline.After(due)
 	if err != nil && retryable(err) && (ctx.Err() == nil || overdue) {
 		c.demote(at)
+		if p, ok := errors.AsType[*api.Problem](err); !ok || p.Code != api.Overloaded { // new connections add load
+			c.avoid(k)
+		}
 	}
 	return err
 }
@@ -152,6 +155,10 @@ func (c *Client) tryAll(ctx context.Context, k *call, try attempt) error {
 				best = err
 			}
 		}
+		if len(c.addrs) == 1 && errors.Is(err, errLeft) { // the round goes on, at another node behind the address
+			k.leaves++
+			continue
+		}
 		if trust.IsMismatch(err) || !time.Now().Add(backoff).Before(until) {
 			return best
 		}
@@ -173,8 +180,8 @@ func ended(ctx context.Context, last error) error {
 // send sends the call to one address. It returns an error answer as an [*api.Problem].
 func (c *Client) send(ctx context.Context, at int, k *call, body io.Reader, size int64) (*http.Response, error) {
 	k.at = at
-	if k.steady && c.checks != nil {
-		nodes := c.check(ctx, at, quietCall)
+	if k.steady && c.checks != nil && len(c.addrs) > 1 {
+		nodes := c.check(ctx, subject{at: at}, quietCall)
 		if better := k.better(nodes, at); better != at {
 			return nil, &unanswered{c.leave(at, better, nodes[at])}
 		}

@@ -12,6 +12,11 @@
 // loses its preference if its answer is overdue at the caller's deadline, but not if the caller
 // cancels.
 //
+// One address may stand for several nodes. If it is a name with several IP addresses, a call leaves
+// a failed node after about two seconds. Behind a TCP balancer, it leaves after about five if some
+// probes hang while others succeed, and otherwise at its timeout, as streams do there. With
+// [WithHTTPClient], the client only closes its idle connections after a failure.
+//
 // Errors of the cluster are of type [*api.Problem], which has a code.
 //
 // [Client.Watch] follows the chains, and [Client.Events] the event stream, across restarts,

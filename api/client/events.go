@@ -101,6 +101,9 @@ func (c *Client) eventStream(ctx context.Context, k *call, after *string, yield 
 		}
 		e = Event{}
 	}
+	if ctx.Err() == nil {
+		c.avoid(k)
+	}
 	if err := cmp.Or(lines.Err(), ctx.Err()); err != nil {
 		return &unanswered{fmt.Errorf("read events: %w", err)}
 	}

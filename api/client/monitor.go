@@ -31,13 +31,17 @@ type monitor struct {
 	progress atomic.Int64 // when bytes last moved, in nanoseconds since begin
 	stop     func()       // ends the checks
 	cancel   context.CancelCauseFunc
+	peer     func() string // see call.peer
+	leaves   int           // see call.leaves
 }
 
 // monitor returns the context for a request to one address, and its monitor, which the caller must close.
 func (c *Client) monitor(ctx context.Context, at int, k *call) (context.Context, *monitor) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	m := &monitor{begin: time.Now(), cancel: cancel, stop: func() {}}
-	if c.checks == nil || k.steady {
+	ctx, k.peer = c.choice.Track(ctx)
+	m := &monitor{begin: time.Now(), cancel: cancel, stop: func() {}, peer: k.peer, leaves: k.leaves}
+	stays := len(c.addrs) == 1 && (k.once || k.ownNode || k.leaves == leavesMax)
+	if c.checks == nil || k.steady || stays {
 		return ctx, m
 	}
 	checking, stop := context.WithCancel(ctx)
@@ -51,6 +55,10 @@ func (c *Client) monitor(ctx context.Context, at int, k *call) (context.Context,
 
 // run checks the node while the request makes no progress, until ctx ends or it has ended the request.
 func (m *monitor) run(ctx context.Context, c *Client, at int, k *call) {
+	if len(c.addrs) == 1 {
+		m.runShared(ctx, c, k)
+		return
+	}
 	usual := quietCall
 	if k.follows {
 		usual = quietStream
@@ -61,7 +69,7 @@ func (m *monitor) run(ctx context.Context, c *Client, at int, k *call) {
 		idle := time.Since(m.begin) - time.Duration(progress)
 		wait := quiet - idle
 		if progress == 0 || wait <= 0 {
-			nodes := c.check(ctx, at, quiet/2)
+			nodes := c.check(ctx, subject{at: at}, quiet/2)
 			better := k.better(nodes, at)
 			switch {
 			case better == at || m.progress.Load() != progress:

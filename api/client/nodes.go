@@ -120,7 +120,9 @@ func (c *Client) Report(ctx context.Context, node string, reports api.Reports, o
 // Ownership tells a program what it owns; node must be its own. With [After], it waits for a
 // change since the revision of the last answer. Count the answer's ValidMS from before the call.
 func (c *Client) Ownership(ctx context.Context, node string, ask api.OwnershipRequest, opts ...CallOption) (*api.Ownership, error) {
-	return get[api.Ownership](ctx, c, newCall(http.MethodPost, nodePath(node)+"/ownership", opts).with(ask))
+	k := newCall(http.MethodPost, nodePath(node)+"/ownership", opts).with(ask)
+	k.ownNode = true
+	return get[api.Ownership](ctx, c, k)
 }
 
 // Owns returns the token with which a node serves a chain at this moment. Send it to that node. If it does
@@ -131,7 +133,9 @@ func (c *Client) Owns(ctx context.Context, node, chain string, opts ...CallOptio
 
 // Steps tells a node how far the copies of its adapter are, and returns what they must do. Send it to that node.
 func (c *Client) Steps(ctx context.Context, node string, ask api.AdapterRequest, opts ...CallOption) (*api.Steps, error) {
-	return get[api.Steps](ctx, c, newCall(http.MethodPost, nodePath(node)+"/steps", opts).with(ask))
+	k := newCall(http.MethodPost, nodePath(node)+"/steps", opts).with(ask)
+	k.ownNode = true
+	return get[api.Steps](ctx, c, k)
 }
 
 // Orphans returns the copies on a node that are kept until an operator adopts or deletes them.

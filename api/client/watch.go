@@ -240,6 +240,7 @@ func (w *watch) since(ctx context.Context, wait time.Duration, max int) (*api.Ch
 	}
 	if !meta.KnownLeader {
 		w.c.preferNext()
+		w.c.avoid(k)
 	}
 	return list, nil
 }

@@ -1,5 +1,6 @@
 // Opens the connections for https URLs, with the authorities that a file has now.
 
+import dns from 'node:dns';
 import { once } from 'node:events';
 import * as https from 'node:https';
 import * as net from 'node:net';
@@ -12,6 +13,27 @@ const CONNECT_TIMEOUT_MS = 15_000; // the session turns away long before
 
 /** A server's certificate was rejected, or the server does not use TLS. */
 export class MismatchError extends Error {}
+
+/** Orders the addresses of names, so that those of failed nodes come last. */
+export class Choice {
+  readonly #first = new Map<string, string>(); // of each name's last lookup
+  readonly #failed = new Map<string, number>(); // when each address last failed
+
+  readonly lookup: net.LookupFunction = (host, options, done) => {
+    dns.lookup(host, { ...options, all: true }, (error, found) => {
+      if (error) return done(error, []);
+      found.sort((a, b) => (this.#failed.get(a.address) ?? 0) - (this.#failed.get(b.address) ?? 0));
+      this.#first.set(host, found[0].address);
+      done(null, options.all ? found : found[0].address, found[0].family);
+    });
+  };
+
+  /** Makes later connections prefer the other addresses of a name. */
+  avoid(host: string): void {
+    const address = this.#first.get(host);
+    if (address) this.#failed.set(address, performance.now());
+  }
+}
 
 /** An agent that reads the file of the CA again for each connection. */
 export class Dialer extends https.Agent {
@@ -65,7 +87,8 @@ export class Dialer extends https.Agent {
 
   async #open(host: string, port: number, signal: AbortSignal): Promise<net.Socket> {
     const server = `${net.isIPv6(host) ? `[${host}]` : host}:${port}`;
-    const socket = await connect(host, port, signal);
+    const to = { host, port, lookup: this.options.lookup };
+    const socket = await connect(to, signal);
     const secured = tls.connect({
       ...naming(host),
       socket,
@@ -83,7 +106,7 @@ export class Dialer extends https.Agent {
         throw new MismatchError(`${message}; name the cluster's CA with ca or HOLDFAST_CACERT`);
       }
       const garbled = code === 'EPROTO' || code?.startsWith('ERR_SSL_');
-      if (!garbled || !(await answersInHTTP(host, port, signal))) throw thrown;
+      if (!garbled || !(await answersInHTTP(await connect(to, signal), host, signal))) throw thrown;
     }
     if (!this.optional.has(server)) {
       throw new MismatchError('the server does not use TLS: write its address as http://');
@@ -95,7 +118,7 @@ export class Dialer extends https.Agent {
           'write https:// to forbid that, or http:// to allow it',
       );
     }
-    return connect(host, port, signal);
+    return connect(to, signal);
   }
 
   #authorities(): string[] | undefined {
@@ -116,8 +139,8 @@ function naming(host: string): tls.ConnectionOptions {
   return net.isIP(host) ? { host } : { host, servername: host };
 }
 
-async function connect(host: string, port: number, signal: AbortSignal): Promise<net.Socket> {
-  const socket = net.connect({ host, port, noDelay: true });
+async function connect(to: net.TcpNetConnectOpts, signal: AbortSignal): Promise<net.Socket> {
+  const socket = net.connect({ ...to, noDelay: true });
   socket.on('error', () => {}); // whoever uses it next learns of it
   try {
     await once(socket, 'connect', { signal });
@@ -129,8 +152,11 @@ async function connect(host: string, port: number, signal: AbortSignal): Promise
 }
 
 /** Reports whether a server answers a TLS hello in HTTP. OpenSSL's errors do not tell. */
-async function answersInHTTP(host: string, port: number, signal: AbortSignal): Promise<boolean> {
-  const socket = await connect(host, port, signal);
+async function answersInHTTP(
+  socket: net.Socket,
+  host: string,
+  signal: AbortSignal,
+): Promise<boolean> {
   const outlet = new Duplex({
     read: () => {},
     write: (chunk: Buffer, _, written) => socket.write(chunk, () => written()),

@@ -3,7 +3,7 @@
 
 import * as http from 'node:http';
 import * as https from 'node:https';
-import { Dialer, MismatchError } from './dialer.js';
+import { Choice, Dialer, MismatchError } from './dialer.js';
 import type { Grant } from './keeper.js';
 import type { Logger } from './types.js';
 
@@ -73,6 +73,7 @@ export class Servers {
   readonly configured: string[];
   readonly usesTLS: boolean;
   present: string;
+  readonly #choice = new Choice();
   readonly #plainAgent: http.Agent;
   readonly #tlsAgent: Dialer;
   readonly #strict: string[]; // the servers that were given with https://
@@ -91,7 +92,8 @@ export class Servers {
   ) {
     if (!addresses.length) throw new TypeError('servers: name at least one');
     const urls = addresses.map((address) => parseURL(address) ?? refuse(address));
-    const options = { keepAlive: true, maxFreeSockets: 1, timeout: SPARE_TIMEOUT_MS };
+    const { lookup } = this.#choice;
+    const options = { keepAlive: true, maxFreeSockets: 1, timeout: SPARE_TIMEOUT_MS, lookup };
     this.#plainAgent = new http.Agent(options);
     this.#tlsAgent = new Dialer(options, ca, log);
     this.#strict = urls.filter(hasTLS);
@@ -135,6 +137,14 @@ export class Servers {
       this.#at = (this.#at + 1) % urls.length;
       this.present = urls[this.#at];
     } while (this.#at >= this.configured.length && !this.#usable.has(this.present));
+  }
+
+  /** Leaves the node of the last request: a name or a TCP balancer may stand for several. */
+  avoid(): void {
+    this.#choice.avoid(new URL(this.present).hostname);
+    if (this.configured.length > 1) return;
+    const agent = hasTLS(this.present) ? this.#tlsAgent : this.#plainAgent;
+    for (const socket of Object.values(agent.freeSockets).flat()) socket?.destroy();
   }
 
   /** Sends one request to the present server. It never rejects. */
@@ -191,6 +201,9 @@ export class Servers {
       request.on('response', (response) => {
         const chunks: Buffer[] = [];
         let size = 0;
+        // The late answer of a node that was left must not bring its connection back.
+        const avoided = Number(response.statusCode) >= 500 && this.configured.length === 1;
+        if (avoided) request.shouldKeepAlive = false;
         response.on('error', fail);
         response.on('data', (chunk: Buffer) => {
           chunks.push(chunk);

@@ -301,6 +301,7 @@ export class Session {
     this.#next = now() + retryAfter + Math.random() * limit;
     this.#failures++;
     this.#turn = true;
+    if (reply.status === 0 || reply.status >= 500) this.servers.avoid();
     const cause = reply.status < 500 ? (reply.code ?? '') : '';
     if (last && !this.#warned.has(cause)) {
       this.#warned.add(cause);

@@ -158,6 +158,13 @@ class Servers:
             if self._at < len(self.configured) or self.present in self._usable:
                 return
 
+    def avoid(self) -> None:
+        """Leave the node of the last request: a name or a TCP balancer may stand for several."""
+        self._dialer.avoid(self.present)
+        with self._lock:
+            if self.configured == [self.present] and self.present in self._spare:
+                self._spare.pop(self.present)[1].close()
+
     def post(self, url: str, body: dict[str, Any]) -> Reply:
         """Send one request, and wait for its reply."""
         try:
@@ -236,7 +243,9 @@ class Servers:
                     data += chunk
                     if len(data) > ANSWER_BYTES_MAX:
                         raise OSError("the answer does not end")
-            reusable = not response.will_close
+            # The late answer of a node that was left must not bring its connection back.
+            avoided = response.status >= 500 and self.configured == [url]
+            reusable = not (response.will_close or avoided)
             return response, bytes(data)
         finally:
             with self._lock:

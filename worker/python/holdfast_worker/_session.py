@@ -339,6 +339,8 @@ class Session:
         self._next = now() + random.uniform(0, limit) + (0 if self._id else reply.retry_after)
         self._failures += 1
         self._turn = True
+        if not 0 < reply.status < 500:
+            self._servers.avoid()
         cause = reply.code if reply.status < 500 else ""
         if last and cause not in self._warned:
             self._warned.add(cause)

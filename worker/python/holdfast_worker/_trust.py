@@ -11,6 +11,7 @@ import re
 import socket
 import ssl
 from pathlib import Path
+from typing import Any
 from urllib.parse import urlsplit
 
 from ._clock import now
@@ -30,6 +31,8 @@ class Dialer:
         self._text: bytes | None = None  # from which the context was made
         self._trouble = ""  # with the file, as last logged
         self._warned: set[str] = set()  # URLs without TLS, until a handshake succeeds there
+        self._reached: dict[str, str] = {}  # the IP address of each URL's last connection
+        self._failed: dict[str, float] = {}  # when each IP address last failed
 
     def load(self) -> None:
         """Read the file. If it is of no use, raise ValueError and keep the last authorities."""
@@ -50,16 +53,16 @@ class Dialer:
         parts = urlsplit(url)
         host = parts.hostname or ""
         if parts.scheme == "http":
-            return connect_plain(host, parts.port or 80)
+            return self._open(url, host, parts.port or 80)
         port = parts.port or 443
-        with connect_plain(host, port) as raw:  # a handshake takes its descriptor over
+        with self._open(url, host, port) as raw:  # a handshake takes its descriptor over
             context = self._present_context()
             try:
                 secured = context.wrap_socket(raw, server_hostname=host)
             except (ssl.SSLCertVerificationError, ssl.SSLEOFError):
                 raise
             except ssl.SSLError:
-                if not answers_in_http(host, port, context):
+                if not answers_in_http(self._open(url, host, port), host, context):
                     raise
             else:
                 self._warned.discard(url)
@@ -73,7 +76,26 @@ class Dialer:
                 f"{parts.netloc} has no TLS although a CA is set, so requests and their token "
                 "travel in clear: write https:// to forbid that, or http:// to allow it",
             )
-        return connect_plain(host, port)
+        return self._open(url, host, port)
+
+    def avoid(self, url: str) -> None:
+        """Make later connections prefer the other addresses of a server's name."""
+        if url in self._reached:
+            self._failed[self._reached[url]] = now()
+
+    def _open(self, url: str, host: str, port: int) -> socket.socket:
+        found = socket.getaddrinfo(host, port, 0, socket.SOCK_STREAM)
+        usual = found[0][0]  # the other IP version may have no route, which would cost a timeout
+        found = sorted(found, key=lambda a: (a[0] != usual, self._failed.get(str(a[4][0]), 0.0)))
+        failure = OSError()
+        for family, _, _, _, address in found:
+            self._reached[url] = str(address[0])
+            try:
+                return connect_plain(family, address)
+            except OSError as error:
+                self._failed[str(address[0])] = now()
+                failure = error
+        raise failure
 
     def _parse(self, text: bytes) -> ssl.SSLContext:
         """Return a context for the certificates of a file, however an editor saved it."""
@@ -104,20 +126,26 @@ class NoTLSError(OSError):
     """A server with https:// has answered in plain HTTP."""
 
 
-def connect_plain(host: str, port: int) -> socket.socket:
+def connect_plain(family: int, address: tuple[Any, ...]) -> socket.socket:
     """Return a TCP connection that sends at once."""
-    connection = socket.create_connection((host, port), CONNECT_TIMEOUT)
+    connection = socket.socket(family, socket.SOCK_STREAM)
+    try:
+        connection.settimeout(CONNECT_TIMEOUT)
+        connection.connect(address)
+    except OSError:
+        connection.close()
+        raise
     with contextlib.suppress(OSError):  # it only saves time
         connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     return connection
 
 
-def answers_in_http(host: str, port: int, context: ssl.SSLContext) -> bool:
+def answers_in_http(connection: socket.socket, host: str, context: ssl.SSLContext) -> bool:
     """Report whether a server answers a TLS hello in HTTP. OpenSSL's errors do not tell."""
     hello = ssl.MemoryBIO()
     with contextlib.suppress(ssl.SSLWantReadError):
         context.wrap_bio(ssl.MemoryBIO(), hello, server_hostname=host).do_handshake()
-    with connect_plain(host, port) as connection, connection.makefile("rb") as answer:
+    with connection, connection.makefile("rb") as answer:
         connection.sendall(hello.read())
         return answer.read(5) == b"HTTP/"
 

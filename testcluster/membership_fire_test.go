@@ -118,7 +118,7 @@ func TestRollingRestart(t *testing.T) {
 						led++
 						began := time.Now()
 						c.WaitFor("another leads", time.Minute, func() bool { return c.Leader() != 0 })
-						if took := time.Since(began); took >= tuning.Lease(tuning.Shortest) { // no election after a crash begins sooner
+						if took := time.Since(began); took >= tuning.Shortest*2/3 { // no election after a crash begins sooner
 							t.Errorf("after leader n%d was stopped there was no leader for %v: it has not transferred its leadership", i, took)
 						}
 					}

@@ -1,11 +1,10 @@
 package transport
 
 import (
-	"bytes"
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"sync"
 	"time"
@@ -16,7 +15,7 @@ const (
 	RPCBodyMax    = 4 << 20         // bytes of a request's or an answer's body
 	RPCTimeoutMax = 5 * time.Minute // limit of a call's duration, and its default timeout
 
-	rpcHandlersMax = 256              // concurrent calls; further ones wait
+	rpcBufferBytes = 512              // enough for all that precedes the body of a request
 	rpcReadTimeout = 10 * time.Second // to read a request
 	rpcSendTimeout = 10 * time.Second // to write an answer
 	rpcEndTimeout  = time.Second      // for both, once the server's context has ended
@@ -96,21 +95,18 @@ func exchange(ctx context.Context, conn *Conn, addr, method string, body []byte)
 
 // ServeRPC handles the calls from l until ctx ends. Then it closes l, waits for the
 // running handlers, whose contexts have ended, and returns nil. It returns an error if l
-// fails earlier. At most 256 handlers run concurrently.
+// fails earlier. At most 256 handlers run concurrently for one method and one peer.
+// An idle stream does not count.
 func ServeRPC(ctx context.Context, l net.Listener, handler RPCHandler) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var handlers sync.WaitGroup
 	defer handlers.Wait()
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { l.Close() })()
-	slots := make(chan struct{}, rpcHandlersMax)
+	slots := &callSlots{classes: map[callClass]*classSlots{}}
+	members := &openStreams{max: memberStreamsMax}
+	strangers := &openStreams{max: strangerStreamsMax}
 	for {
-		select {
-		case slots <- struct{}{}:
-		case <-ctx.Done():
-			l.Close()
-			return nil
-		}
 		conn, err := l.Accept()
 		if err != nil {
 			if ctx.Err() != nil {
@@ -118,40 +114,68 @@ func ServeRPC(ctx context.Context, l net.Listener, handler RPCHandler) error {
 			}
 			return fmt.Errorf("rpc: %w", err)
 		}
+		stream := rpcStream{Conn: conn, in: bufio.NewReaderSize(conn, rpcBufferBytes), member: memberOf(conn)}
+		open := members
+		if stream.member == "" {
+			open = strangers
+		}
+		serving, end := context.WithCancel(ctx)
+		remove := open.add(func() {
+			end()
+			handlers.Go(func() { conn.Close() }) // with TLS, it may block
+		})
 		handlers.Go(func() {
-			defer func() { <-slots }()
+			defer remove()
+			defer end()
 			defer conn.Close()
-			for request := io.Reader(conn); request != nil && serveCall(ctx, conn, request, handler); {
-				request = nextCall(ctx, conn)
+			for more := true; more; {
+				more = serveCall(serving, stream, slots, handler) && awaitCall(serving, stream)
 			}
 		})
 	}
 }
 
-// nextCall waits for another call on the stream and returns its request, or nil if none
-// comes.
-func nextCall(ctx context.Context, conn net.Conn) (request io.Reader) {
+// rpcStream is an accepted stream of calls.
+type rpcStream struct {
+	net.Conn
+	in     *bufio.Reader
+	member string // the instance of the peer, or "" for a stranger
+}
+
+// awaitCall waits for another call on the stream, and reports whether one comes.
+func awaitCall(ctx context.Context, conn rpcStream) bool {
 	_ = conn.SetDeadline(time.Now().Add(rpcReadTimeout))
 	stop := context.AfterFunc(ctx, func() { conn.SetDeadline(time.Unix(1, 0)) })
 	defer stop()
-	first := make([]byte, 1)
-	if _, err := io.ReadFull(conn, first); err != nil {
-		return nil
-	}
-	return io.MultiReader(bytes.NewReader(first), conn)
+	_, err := conn.in.Peek(1)
+	return err == nil
 }
 
 // serveCall reads one request, runs the handler and sends the answer. It ignores
 // connection errors, because the caller sees them, too. It reports whether another request
 // may follow.
-func serveCall(ctx context.Context, conn net.Conn, request io.Reader, handler RPCHandler) (more bool) {
+func serveCall(ctx context.Context, conn rpcStream, slots *callSlots, handler RPCHandler) (more bool) {
 	_ = conn.SetReadDeadline(time.Now().Add(rpcReadTimeout))
 	stop := context.AfterFunc(ctx, func() { conn.SetDeadline(time.Now().Add(rpcEndTimeout)) })
 	defer stop()
-	req, err := readRPCRequest(request)
+	class, timeout, err := peekCall(conn.in, conn.member)
+	if err != nil {
+		_ = conn.SetReadDeadline(time.Unix(1, 0)) // no body is read without a slot, so the request is refused below
+	} else {
+		release := slots.take(ctx, class, timeout)
+		if release == nil {
+			return false // the caller has given up, or the server ends
+		}
+		defer release()
+		_ = conn.SetReadDeadline(time.Now().Add(rpcReadTimeout))
+		if ctx.Err() != nil {
+			_ = conn.SetReadDeadline(time.Now().Add(rpcEndTimeout))
+		}
+	}
+	req, err := readRPCRequest(conn.in)
 	var answer []byte
 	if more = err == nil; more {
-		answer, err = runHandler(ctx, conn, handler, req)
+		answer, err = runHandler(ctx, conn.Conn, handler, req)
 	}
 	limit := rpcSendTimeout
 	if ctx.Err() != nil {

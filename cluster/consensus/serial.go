@@ -81,7 +81,7 @@ func newSerialTransport(trans *raft.NetworkTransport, heartbeat time.Duration) *
 	t.trips.reset()
 	t.commits.reset()
 	t.commits.send = t.sendNews
-	t.standbys = standbyPace{turns: make(chan struct{}, bulkTurns), servers: map[raft.ServerID]*pace{}}
+	t.standbys = standbyPace{servers: map[raft.ServerID]*pace{}}
 	trans.SetHeartbeatHandler(t.heartbeat)
 	return t
 }
@@ -145,6 +145,9 @@ func (t *serialTransport) sendHeartbeat(id raft.ServerID, to raft.ServerAddress,
 		err = t.NetworkTransport.AppendEntries(id, to, args, resp)
 		took := time.Since(began)
 		if err == nil {
+			if fastest, ok := t.trips.fastest(id); ok {
+				t.standbys.bulk.heard(began, took-fastest)
+			}
 			t.trips.add(id, took)
 			t.behind.Heard(id)
 			t.repeatHeartbeat(id, to, *args, interval)

@@ -21,12 +21,6 @@ const (
 	standbyBurst        = 4
 	standbyGapPerServer = 2 * time.Millisecond
 	standbyGapMax       = 250 * time.Millisecond
-	// Only bulkTurns standbys at a time get a request of bulkBytes or more. A slow one gives up its turn
-	// after bulkTurnMax, and none waits for longer than bulkWaitMax.
-	bulkBytes   = 32 << 10
-	bulkTurns   = 2
-	bulkTurnMax = 250 * time.Millisecond
-	bulkWaitMax = 10 * time.Second
 	// hurryFor is how long nothing is held back from a standby at which a caller waits.
 	hurryFor = time.Second
 )
@@ -35,7 +29,7 @@ const (
 // of its commit, to each server by itself. More nodes also write more entries, so the requests would grow with the
 // square of their number. No commit waits for a standby, which can as well get several entries at once.
 type standbyPace struct {
-	turns chan struct{} // size bulkTurns: held during a large request
+	bulk bulkWindow
 
 	mu      sync.Mutex
 	servers map[raft.ServerID]*pace
@@ -86,23 +80,6 @@ func (p *standbyPace) pause(id raft.ServerID, servers int) time.Duration {
 	return max(ahead-burst, 0)
 }
 
-// takeTurn waits until a large request may be sent, or one of the channels closes.
-func (p *standbyPace) takeTurn(hurried, closed <-chan struct{}) (end func()) {
-	select {
-	case p.turns <- struct{}{}:
-		limit := time.AfterFunc(bulkTurnMax, func() { <-p.turns })
-		return func() {
-			if limit.Stop() {
-				<-p.turns
-			}
-		}
-	case <-time.After(bulkWaitMax):
-	case <-hurried:
-	case <-closed:
-	}
-	return func() {}
-}
-
 // hurry ends the wait of a standby, and spares it the next ones.
 func (p *standbyPace) hurry(id raft.ServerID) {
 	p.mu.Lock()
@@ -123,8 +100,7 @@ func (t *serialTransport) pacedServers(request *raft.AppendEntriesRequest) []raf
 	return r.GetConfiguration().Configuration().Servers
 }
 
-// awaitTurn delays a large request to a standby while others are in flight. Sent to all at once, they would fill the
-// leader's link, and the heartbeats to the voters would wait behind them. The caller calls end after the answer.
+// awaitTurn delays a large request to a standby until it fits the [bulkWindow]. The caller calls end after the answer.
 func (t *serialTransport) awaitTurn(id raft.ServerID, request *raft.AppendEntriesRequest) (end func()) {
 	bytes := 0
 	for _, entry := range request.Entries {
@@ -137,7 +113,7 @@ func (t *serialTransport) awaitTurn(id raft.ServerID, request *raft.AppendEntrie
 	if !held {
 		return func() {}
 	}
-	return t.standbys.takeTurn(hurried, t.closed)
+	return t.standbys.bulk.takeTurn(bytes, hurried, t.closed)
 }
 
 // rest delays the next request to a standby that has had many.

@@ -23,10 +23,10 @@ func TestLateReportDoesNotSpareVoter(t *testing.T) {
 // Large requests to standbys must take turns, and standbys that do not answer must not keep theirs.
 func TestLargeRequestsTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := standbyPace{turns: make(chan struct{}, bulkTurns)}
+		var w bulkWindow
 		waited := func() (took time.Duration, end func()) {
 			began := time.Now()
-			end = p.takeTurn(nil, nil)
+			end = w.takeTurn(bulkBytes, nil, nil)
 			return time.Since(began), end
 		}
 		for range 3 * bulkTurns {

@@ -30,6 +30,8 @@ type answers struct {
 	next wait.Notifier   // notified at each answer, and when a heartbeat is due at once
 	last time.Time       // of the newest answer
 	due  time.Time       // when the next heartbeat is to be sent
+	// fastest is the shortest round trip of the term. Unlike took, it does not grow while the link stays full.
+	fastest time.Duration
 	// standby is the number of rounds in a row in which the server was no voter.
 	standby int
 	missed  bool // the last heartbeat has failed
@@ -57,10 +59,21 @@ func (t *roundTrips) add(id raft.ServerID, took time.Duration) {
 		a.standby = 0
 		a.due = time.Time{}
 	}
+	if len(a.took) == 0 || took < a.fastest {
+		a.fastest = took
+	}
 	a.last = time.Now()
 	a.took = append(a.took, took)
 	a.took = a.took[max(len(a.took)-tripsKept, 0):]
 	a.next.Notify()
+}
+
+// fastest returns the shortest round trip to a server in this term, if it has answered.
+func (t *roundTrips) fastest(id raft.ServerID) (took time.Duration, ok bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	a := t.of(id)
+	return a.fastest, len(a.took) > 0
 }
 
 // lastAnswer returns when a server last answered a heartbeat, or zero.

@@ -1,0 +1,115 @@
+package consensus
+
+import (
+	"slices"
+	"sync"
+	"time"
+)
+
+// Limits of the large requests that a leader sends to standbys (docs/internals/rules.md#s17).
+const (
+	bulkBytes   = 32 << 10               // of entries, from which a request is large
+	bulkTurns   = 2                      // requests that may always be in flight
+	bulkTurnMax = 250 * time.Millisecond // after that, a request no longer counts as in flight
+	bulkWaitMax = 10 * time.Second
+	// A heartbeat that takes bulkQueued longer than usual has waited for the link, and not only for a disk.
+	bulkQueued = busyAfter + 20*time.Millisecond
+	bulkForget = 5 * time.Second // without large requests, after which the link may have changed
+)
+
+// bulkWindow limits the bytes of large requests that are in flight to standbys. The zero value is ready to use.
+//
+// No fixed limit suits every cluster. If all standbys get a large entry at once, it fills a thin link, the heartbeats
+// wait behind it, and the leader loses its voters. If only two get it at a time, their round trips and disk writes
+// add up, and the last ones lose their chains: a renewed lease counts only when its node has the entries. So the
+// window doubles while heartbeats are on time, and halves when they are late.
+type bulkWindow struct {
+	mu       sync.Mutex
+	size     int // in bytes
+	resized  time.Time
+	used     time.Time
+	requests int // in flight
+	bytes    int // of those
+	waiting  []*bulkRequest
+}
+
+type bulkRequest struct {
+	bytes    int
+	admitted chan struct{}
+}
+
+// takeTurn waits until a large request may be sent, or one of the channels closes.
+func (w *bulkWindow) takeTurn(bytes int, hurried, closed <-chan struct{}) (end func()) {
+	r := w.enter(bytes)
+	select {
+	case <-r.admitted:
+	case <-time.After(bulkWaitMax):
+	case <-hurried:
+	case <-closed:
+	}
+	limit := time.AfterFunc(bulkTurnMax, func() { w.leave(r) })
+	return func() {
+		if limit.Stop() {
+			w.leave(r)
+		}
+	}
+}
+
+func (w *bulkWindow) enter(bytes int) *bulkRequest {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if time.Since(w.used) > bulkForget {
+		w.size = 0
+	}
+	if w.requests == 0 {
+		w.resized = time.Now() // earlier heartbeats have met an idle link
+	}
+	r := &bulkRequest{bytes: bytes, admitted: make(chan struct{})}
+	w.waiting = append(w.waiting, r)
+	w.admit()
+	return r
+}
+
+func (w *bulkWindow) leave(r *bulkRequest) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if i := slices.Index(w.waiting, r); i >= 0 {
+		w.waiting = slices.Delete(w.waiting, i, i+1)
+	} else {
+		w.requests--
+		w.bytes -= r.bytes
+	}
+	w.admit()
+}
+
+// admit starts the waiting requests that fit, in order. The caller must hold w.mu.
+func (w *bulkWindow) admit() {
+	for len(w.waiting) > 0 {
+		r := w.waiting[0]
+		if w.requests >= bulkTurns && w.bytes+r.bytes > w.size {
+			return
+		}
+		w.waiting = w.waiting[1:]
+		w.requests++
+		w.bytes += r.bytes
+		w.used = time.Now()
+		close(r.admitted)
+	}
+}
+
+// heard resizes the window after a heartbeat that took delay longer than usual. Only the first answer to a heartbeat
+// sent since the last change counts. A full link delays all answers, whereas a slow server is not the first.
+func (w *bulkWindow) heard(sent time.Time, delay time.Duration) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !sent.After(w.resized) {
+		return
+	}
+	w.resized = time.Now()
+	if delay >= bulkQueued {
+		w.size /= 2
+	} else if len(w.waiting) > 0 {
+		w.size = 2 * w.bytes
+		w.admit()
+	}
+}

@@ -54,12 +54,15 @@ func (n *Node) Scorers() map[placement.NodeID]string { return n.scorers.ofVoters
 
 func (s *scorerNames) ofVoters() map[placement.NodeID]string {
 	names := map[placement.NodeID]string{}
-	for _, server := range s.consensus.Status().Servers {
+	for _, server := range s.consensus.Servers() {
+		if !server.Voter {
+			continue
+		}
 		name := s.get(server.Node)
 		if server.Node == s.id {
 			name = s.ownName()
 		}
-		if server.Voter && name != "" {
+		if name != "" {
 			names[server.Node] = name
 		}
 	}

@@ -29,6 +29,7 @@ type addressBook struct {
 	made    time.Time
 	checked time.Time // when it was last compared with the state and with servers
 	servers []raft.Server
+	named   []Server // servers, with their nodes
 	address map[string]string
 	listed  map[string][]string // by the raft configuration, the state and gossip, in this order
 	node    map[string]*placement.Node
@@ -37,6 +38,11 @@ type addressBook struct {
 // addresses returns the cached book or builds a new one. An address that the locator has found
 // overrides that from gossip, then come the state and the raft configuration.
 func (r *Runtime) addresses() *addressBook {
+	if b := r.book.Load(); b != nil && len(b.node) == r.View().Nodes.Len() && time.Since(b.checked) < bookMaxAge {
+		return b
+	}
+	r.building.Lock() // a leader has several goroutines for each server, and each would build its own book
+	defer r.building.Unlock()
 	now := time.Now()
 	view := r.View()
 	if b := r.book.Load(); b != nil && len(b.node) == view.Nodes.Len() {
@@ -54,6 +60,7 @@ func (r *Runtime) addresses() *addressBook {
 		made: now, checked: now, servers: r.configuration(), node: NodesByInstance(view),
 		address: map[string]string{}, listed: map[string][]string{},
 	}
+	b.named = namedServers(b.servers, b.node)
 	list := func(instance, address string) {
 		b.address[instance], b.listed[instance] = address, append(b.listed[instance], address)
 	}
@@ -178,7 +185,13 @@ func (r *Runtime) configuration() []raft.Server {
 
 // votingServers returns the voters of the raft configuration.
 func (r *Runtime) votingServers() []raft.Server {
-	return slices.DeleteFunc(slices.Clone(r.configuration()), func(s raft.Server) bool { return s.Suffrage != raft.Voter })
+	var voters []raft.Server
+	for _, server := range r.configuration() {
+		if server.Suffrage == raft.Voter {
+			voters = append(voters, server)
+		}
+	}
+	return voters
 }
 
 // Leader returns the current leader as far as this node knows, or nil.

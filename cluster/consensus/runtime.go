@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -86,6 +87,7 @@ type Runtime struct {
 	server   atomic.Pointer[server]  // nil before Open; replaced only by the goroutine of Run
 	admitted admission               // admits raft's streams
 	book     atomic.Pointer[addressBook]
+	building sync.Mutex // held while the book is checked or built
 	locator  *locator
 	learned  atomic.Uint64 // the highest commit index that a leader has told
 

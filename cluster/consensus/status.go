@@ -45,7 +45,6 @@ func (r *Runtime) Status() Status {
 		s.LastContact = time.Since(heard)
 	}
 	s.Servers = r.Servers()
-	s.Voters = slices.Grow(s.Voters, len(s.Servers))
 	for _, one := range s.Servers {
 		if one.Voter {
 			if s.Leader == nil { // otherwise a voter that the state lacks was removed, and its id may be taken
@@ -60,8 +59,15 @@ func (r *Runtime) Status() Status {
 
 // Servers returns the raft configuration.
 func (r *Runtime) Servers() []Server {
-	nodes := r.addresses().node // cached, because every read calls this
+	book := r.addresses() // cached, because every read calls this
 	configuration := r.configuration()
+	if !slices.Equal(configuration, book.servers) {
+		return namedServers(configuration, book.node)
+	}
+	return slices.Clone(book.named)
+}
+
+func namedServers(configuration []raft.Server, nodes map[string]*placement.Node) []Server {
 	servers := slices.Grow([]Server(nil), len(configuration))
 	for _, s := range configuration {
 		servers = append(servers, serverOf(s, nodes))

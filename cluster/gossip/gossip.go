@@ -104,6 +104,7 @@ type Gossip struct {
 	list       atomic.Pointer[memberlist.Memberlist] // nil while none runs
 	packets    atomic.Uint64                         // received
 	found      *lobby.Lobby                          // nil unless this is the gossip of a node that waits in the lobby
+	resolved   map[string][]string                   // the last addresses of each name; only rejoin uses it
 	lobbyName  string                                // of this process in the lobby
 
 	mu      sync.Mutex // never held while memberlist is called

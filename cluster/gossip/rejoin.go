@@ -17,6 +17,10 @@ import (
 // both sides, so a large cluster need not dial every missing node from every other.
 const joinsMax = 8
 
+// refreshesMax is how many names of live members are looked up in one round. With all of them, the load on the name
+// server would grow with the square of the cluster's size.
+const refreshesMax = 8
+
 // rejoin contacts some of the missing nodes every few seconds, because memberlist itself
 // never contacts a dead member. A member that has moved is contacted as soon as its old
 // address is dead.
@@ -98,8 +102,9 @@ func (g *Gossip) missing(ctx context.Context, own string) []string {
 	slices.Sort(wanted)
 	living := g.alive()
 	var missing []string
-	for _, name := range slices.Compact(wanted) {
-		addresses, err := g.cfg.Network.Resolve(ctx, name) // every time, because the address may change
+	for _, name := range g.namesToResolve(slices.Compact(wanted), living) {
+		addresses, err := g.cfg.Network.Resolve(ctx, name)
+		g.resolved[name] = addresses
 		if err != nil {
 			if ctx.Err() == nil && g.isNews(name, err.Error()) {
 				g.cfg.Logger.Info("cannot resolve the address, retrying", "address", name, "error", err)
@@ -114,6 +119,33 @@ func (g *Gossip) missing(ctx context.Context, own string) []string {
 	}
 	slices.Sort(missing)
 	return slices.Compact(missing)
+}
+
+// namesToResolve returns the names that may lead to a missing node, and a random few of those that led to a live
+// member last time, since their addresses may change too. It forgets the addresses of names that are not wanted.
+func (g *Gossip) namesToResolve(wanted []string, living map[string]bool) []string {
+	last := g.resolved
+	g.resolved = make(map[string][]string, len(wanted))
+	gossipOf := map[string]string{}
+	for _, m := range g.Members() {
+		gossipOf[m.Meta.Node] = m.Gossip
+	}
+	var due, live []string
+	for _, name := range wanted {
+		addresses := last[name]
+		g.resolved[name] = addresses
+		address, isMember := gossipOf[name]
+		if !isMember && len(addresses) == 1 {
+			address = addresses[0] // a seed may be another name of a member
+		}
+		if living[address] && slices.Contains(addresses, address) {
+			live = append(live, name)
+		} else {
+			due = append(due, name)
+		}
+	}
+	rand.Shuffle(len(live), func(i, j int) { live[i], live[j] = live[j], live[i] })
+	return append(due, live[:min(len(live), refreshesMax)]...)
 }
 
 // alive returns the addresses of live members, including this node.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"math/rand/v2"
 	"net/netip"
 	"slices"
 	"strings"
@@ -62,6 +63,7 @@ func (n *Network) Watch(ctx context.Context, cfg Config) error {
 			return nil
 		}
 		n.setOwn(own)
+		w.retryPeers(ctx)
 		if why = cmp.Or(why, w.peersProblem()); why != said {
 			w.say(why)
 			said = why
@@ -186,6 +188,27 @@ func (w *watch) choose(all []string) (best netip.AddrPort, local bool) {
 // all addresses, and has had no stream with another machine yet.
 func (w *watch) machineAddress() netip.AddrPort {
 	return netip.AddrPortFrom(cmp.Or(w.bound.Addr(), w.network.outwardIP()), w.bound.Port())
+}
+
+// retryPeers looks up the failed names of live nodes in random order, until one fails again. Gossip rarely looks
+// up a live node of a large cluster, so an outage of the name server would be reported long after its end.
+func (w *watch) retryPeers(ctx context.Context) {
+	failures := w.network.cache.Failures()
+	if len(failures) == 0 {
+		return
+	}
+	peers := w.Peers()
+	for _, i := range rand.Perm(len(peers)) {
+		host := hostOf(peers[i])
+		if failures[host] == "" {
+			continue
+		}
+		_, _ = w.network.cache.Lookup(ctx, host) // it hides a failure if it knows earlier addresses
+		failures = w.network.cache.Failures()
+		if failures[host] != "" {
+			return
+		}
+	}
 }
 
 // peersProblem says which names of live nodes do not resolve here. The name of a node that is down may

@@ -46,10 +46,11 @@ func newPort(
 }
 
 func newConsensus(
-	cfg Config, port *transport.Mux, disks *disks, past *history.Store, repeated *throttle,
+	cfg Config, port *transport.Mux, disks *disks, past *history.Store,
 	member newcomer, peers gossiper, lead termLeader, digests applyObserver,
 ) *consensus.Runtime {
 	fixed, _ := cfg.Profile.heartbeat()
+	repeated := new(throttle) // not the node's, which the messages about hundreds of dead peers would fill
 	return consensus.New(consensus.Config{
 		Node: cfg.Node, HTTP: cfg.HTTP, Port: port, Lead: lead.Lead,
 		Gossip:    func() map[string]string { return liveAddresses(peers.Members()) },

@@ -17,6 +17,13 @@ import (
 
 const isolationCheckEvery = 2 * time.Second
 
+// isolationPause returns the time between two checks among so many nodes. Without a leader, every node dials every
+// voter, and the handshakes of a large cluster must not keep the voters from their election.
+func isolationPause(nodes int) time.Duration {
+	const nodesPerCheck = 100
+	return isolationCheckEvery * time.Duration(1+nodes/nodesPerCheck)
+}
+
 // isolationWatch explains why a member has no leader, or votes alone although it has seeds. It only reports, because
 // a seed in another cluster may just be an old address that has been given to another machine.
 type isolationWatch struct {
@@ -31,7 +38,7 @@ type isolationWatch struct {
 
 func (w isolationWatch) run(ctx context.Context) error {
 	wasLeaderless := false
-	for beat.Wait(ctx, isolationCheckEvery) {
+	for beat.Wait(ctx, isolationPause(w.consensus.View().Nodes.Len())) {
 		leaderless := w.member.ClusterID() != "" && w.consensus.Leader() == nil
 		stuck := leaderless && wasLeaderless // not just an election
 		wasLeaderless = leaderless

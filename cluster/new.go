@@ -43,7 +43,7 @@ func assemble(cfg Config) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	raft := newConsensus(cfg, port, disks, past, repeated, &later.member, &later.gossip, &later.leader, &later.digests)
+	raft := newConsensus(cfg, port, disks, past, &later.member, &later.gossip, &later.leader, &later.digests)
 	member := newMember(cfg, port, raft, record, repeated, &later.gossip, &later.leader)
 	c := core{cfg.Node, log, port, raft, member}
 	nodes := directory{cfg.Node, raft}

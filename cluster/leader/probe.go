@@ -15,7 +15,6 @@ import (
 const (
 	probeEvery   = time.Second
 	probeTimeout = verdict.ProbeTimeout
-	probesMax    = 128 // concurrent probes
 	// behindMax is how many committed entries a server may lack when it is probed and
 	// still count as caught up.
 	behindMax = 256
@@ -23,8 +22,7 @@ const (
 
 // prober probes all members, each about once a second.
 type prober struct {
-	term     *leadership
-	slots    chan struct{}
+	probe    func(context.Context, *placement.Node)
 	inFlight sync.WaitGroup
 
 	mu      sync.Mutex
@@ -33,7 +31,7 @@ type prober struct {
 
 // probe probes every member, including this node, until ctx ends.
 func (t *leadership) probe(ctx context.Context) {
-	p := &prober{term: t, slots: make(chan struct{}, probesMax), probing: map[placement.NodeID]bool{}}
+	p := &prober{probe: t.probeNode, probing: map[placement.NodeID]bool{}}
 	for ctx.Err() == nil {
 		began := time.Now()
 		var due []*placement.Node
@@ -51,8 +49,8 @@ func (t *leadership) probe(ctx context.Context) {
 	p.inFlight.Wait()
 }
 
-// start probes one node, unless a probe of it is in progress. It waits while too many
-// others are.
+// start probes one node, unless a probe of it is in progress. There is no other limit, because the probes of silent
+// nodes would use it up, and delay those of all others.
 func (p *prober) start(ctx context.Context, n *placement.Node) {
 	p.mu.Lock()
 	inProgress := p.probing[n.ID]
@@ -61,14 +59,8 @@ func (p *prober) start(ctx context.Context, n *placement.Node) {
 	if inProgress {
 		return
 	}
-	select {
-	case p.slots <- struct{}{}:
-	case <-ctx.Done():
-		return
-	}
 	p.inFlight.Go(func() {
-		p.probeNode(ctx, n)
-		<-p.slots
+		p.probe(ctx, n)
 		p.mu.Lock()
 		delete(p.probing, n.ID)
 		p.mu.Unlock()
@@ -76,8 +68,7 @@ func (p *prober) start(ctx context.Context, n *placement.Node) {
 }
 
 // probeNode probes a node and records the result.
-func (p *prober) probeNode(ctx context.Context, n *placement.Node) {
-	t := p.term
+func (t *leadership) probeNode(ctx context.Context, n *placement.Node) {
 	committed := t.term.CommitIndex()
 	began := t.clock.read()
 	asking, cancel := context.WithTimeout(ctx, probeTimeout)

@@ -18,7 +18,6 @@ import (
 const (
 	serviceEvery   = time.Second
 	witnessTimeout = servicecheck.Timeout + time.Second
-	servicesMax    = 128 // that are checked concurrently
 )
 
 // checkServices has the services of all nodes checked in rounds until ctx ends, and commits
@@ -45,16 +44,12 @@ func (t *leadership) checkServices(ctx context.Context) {
 	}
 }
 
-// checkRound fills in the results of the checks.
+// checkRound fills in the results of the checks. They all run at once, so that many services that hang do not make
+// the round longer than one does.
 func (t *leadership) checkRound(ctx context.Context, view *fsm.View, checks []verdict.Check) {
 	var all sync.WaitGroup
-	slots := make(chan struct{}, servicesMax)
 	for _, c := range checks {
-		slots <- struct{}{}
-		all.Go(func() {
-			defer func() { <-slots }()
-			t.askWitnesses(ctx, view, c)
-		})
+		all.Go(func() { t.askWitnesses(ctx, view, c) })
 	}
 	all.Wait()
 }

@@ -3,7 +3,10 @@ package testcluster
 import "fmt"
 
 // addressesMax is the highest address that a machine can have.
-const addressesMax = 254
+const addressesMax = 8 * subnetHosts
+
+// subnetHosts is the number of addresses that differ only in their last byte.
+const subnetHosts = 254
 
 // Address returns the number of the address that node i has, or 0 if another node has taken
 // it. At first, node i has address i.
@@ -13,7 +16,7 @@ func (c *Cluster) Address(i int) int {
 }
 
 // RestartAt is like Restart, but the machine gets another IP address first, as from DHCP. address
-// is a number from 1 to 254. It may be that of another node, which must not be running; if that
+// is a number from 1 to 2,032. It may be that of another node, which must not be running; if that
 // one is restarted with Restart, it gets an unused address.
 //
 // The nodes keep their --join lists, which have the addresses 1 to Len. So they find each other as
@@ -78,10 +81,16 @@ func (c *Cluster) unusedAddress() int {
 func (m *member) ip() string { return nodeIP(int(m.address.Load())) }
 
 // nodeIP returns the IP address with a number.
-func nodeIP(address int) string { return fmt.Sprintf("10.0.0.%d", address) }
+func nodeIP(address int) string { return numberedIP(0, address) }
 
 // clientIP returns the IP address of the host of the clients of node i.
-func clientIP(i int) string { return fmt.Sprintf("10.0.1.%d", i) }
+func clientIP(i int) string { return numberedIP(1, i) }
 
 // aliasIP returns the IP address under which clients reach node i, wherever it is.
-func aliasIP(i int) string { return fmt.Sprintf("10.0.2.%d", i) }
+func aliasIP(i int) string { return numberedIP(2, i) }
+
+// numberedIP returns 10.0.subnet.number. Numbers above 254 continue in every tenth subnet after that one.
+func numberedIP(subnet, number int) string {
+	full := max(number-1, 0) / subnetHosts
+	return fmt.Sprintf("10.0.%d.%d", subnet+10*full, number-full*subnetHosts)
+}

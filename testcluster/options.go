@@ -11,7 +11,7 @@ import (
 
 // Options configures a cluster. The zero value starts three nodes.
 type Options struct {
-	// Nodes is the number of nodes, 1 to 200; default 3. The first 1, 3 or 5 of them (as
+	// Nodes is the number of nodes, 1 to 2,000; default 3. The first 1, 3 or 5 of them (as
 	// many as possible) found the cluster, the others join.
 	Nodes int
 	// NonVoters is how many of these nodes, the last ones, never vote. They found no cluster.

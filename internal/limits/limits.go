@@ -100,5 +100,5 @@ const (
 	KeyFileBytes     = 1 << 20
 	GossipKeys       = 16
 	DevNodes         = 99
-	TestNodes        = 200 // of package testcluster, which has no more addresses
+	TestNodes        = 2000 // of package testcluster
 )

@@ -47,6 +47,12 @@ bench-size: build ## measure NODES=25 nodes that join, place chains, drain one a
 	$(if $(MEMORY),TMPDIR=$(MEMORY)) HOLDFAST_BIN=$(abspath $(or $(HOLDFAST_BIN),$(HOLDFAST))) HOLDFAST_NODES=$(or $(NODES),25) \
 		$(GO) test -C e2e -tags $(TAGS),e2e -count=$(COUNT) -timeout 0 -run '^TestSize$$'
 
+bench-scale: ## simulate 300 nodes with owners, and 150 with adapters
+	$(QUICK) GOGC=200 HOLDFAST_NODES=$(or $(NODES),default) \
+		$(GO) test -C internal/testing/scale -tags $(TAGS) -count=$(COUNT) -timeout 0 -v -run '^TestScale$$/$(RUN)'
+
+## NODES=n is another size. RUN=owners or RUN=adapters runs only those.
+
 bench-handovers: ## count and time hand-overs in simulated pools of up to 10,000 workers
 	$(GO) test -tags $(TAGS) ./internal/pools/leases -large -v -run 'RollingUpdate|ManyStart' -bench Leader -benchtime 300x
 

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -132,6 +133,20 @@ func TestThrottle(t *testing.T) {
 		advance(throttleEvery)
 		if !s.allows("0") || !s.allows("new") {
 			t.Error("silent for ever")
+		}
+	})
+}
+
+// A node that has run out of open files must warn of that, once.
+func TestLackOfFilesIsLogged(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *world) {
+		w.startAll(1, 1)
+		member := w.settle(1).node.member
+		for i, err := range []error{syscall.ECONNRESET, syscall.EMFILE, syscall.EMFILE} {
+			member.LogRefused("10.0.0.1:7400", err)
+			if got := len(w.lines("[WARN]", "ulimit -n")); got != min(i, 1) {
+				t.Errorf("%d warnings after error %d (%v)", got, i, err)
+			}
 		}
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"slices"
+	"syscall"
 
 	"github.com/holdfast-cluster/holdfast/cluster/rpc"
 	"github.com/holdfast-cluster/holdfast/internal/text/shell"
@@ -128,6 +129,11 @@ func (m *Member) LogRefused(peer string, err error) {
 	}
 	if isTLSMisconfigured(err) && m.cfg.LogNow("unsecured "+host) {
 		m.log.Warn("refused a stream without valid TLS: the peer is not a node of this cluster, or a certificate is wrong", "peer", peer, "error", err)
+		return
+	}
+	if errors.Is(err, syscall.EMFILE) && m.cfg.LogNow("open files") {
+		m.log.Warn("cannot accept streams from other nodes: raise ulimit -n, or LimitNOFILE under systemd",
+			"error", err)
 		return
 	}
 	m.log.Debug("refused a stream", "peer", peer, "error", err)

@@ -11,6 +11,7 @@ import (
 )
 
 // Limits of a server of RPCs. A stranger is a peer without this node's cluster id, such as a node that is joining.
+// docs/reference/limits.md repeats the values.
 const (
 	memberStreamsMax   = 16384 // a node keeps fewer than eight streams to another
 	strangerStreamsMax = 1024

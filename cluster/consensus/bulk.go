@@ -12,8 +12,9 @@ const (
 	bulkTurns   = 2                      // requests that may always be in flight
 	bulkTurnMax = 250 * time.Millisecond // after that, a request no longer counts as in flight
 	bulkWaitMax = 10 * time.Second
-	// A heartbeat that takes bulkQueued longer than usual has waited for the link, and not only for a disk.
-	bulkQueued = busyAfter + 20*time.Millisecond
+	// A heartbeat is on time if it takes at most bulkOnTime longer than usual: it may wait that long for a disk.
+	bulkOnTime = busyAfter + 5*time.Millisecond
+	bulkLate   = 2 * bulkOnTime
 	bulkForget = 5 * time.Second // without large requests, after which the link may have changed
 )
 
@@ -106,9 +107,9 @@ func (w *bulkWindow) heard(sent time.Time, delay time.Duration) {
 		return
 	}
 	w.resized = time.Now()
-	if delay >= bulkQueued {
+	if delay >= bulkLate {
 		w.size /= 2
-	} else if len(w.waiting) > 0 {
+	} else if delay <= bulkOnTime && len(w.waiting) > 0 {
 		w.size = 2 * w.bytes
 		w.admit()
 	}

@@ -31,7 +31,8 @@ func TestLargeEntries(t *testing.T) {
 			c.nodes[i].slowDisk.Store(false)
 		}
 		c.await(outlast)
-		c.nodes[c.leader].megabits.Store(6)
+		// The copies for four voters and two standbys are never held back. They take 0.2 s here.
+		c.nodes[c.leader].megabits.Store(10)
 		c.writeLarge("thin")
 		c.writeLarge("again")
 		c.await(time.Second)

@@ -91,8 +91,7 @@ func start(t *testing.T, nodes int, adapters bool) *cluster {
 	if adapters {
 		c.fleet = memstore.New(func(err error) { t.Error(err) })
 	}
-	// The checks of every entry on every node would take most of the time.
-	c.Cluster = testcluster.Start(t, testcluster.Options{Nodes: voters, NoChecks: true, Config: c.configure})
+	c.Cluster = testcluster.Start(t, testcluster.Options{Nodes: voters, Config: c.configure})
 	c.findLeader()
 	return c
 }

@@ -22,8 +22,8 @@ type Limit struct {
 
 // Limits returns all limits, with the values of the constants that enforce them.
 func Limits() []Limit {
-	return slices.Concat(chainLimits(), nodeLimits(), poolLimits(), stateLimits(), bodyLimits(), portLimits(),
-		relayLimits(), answerLimits(), fileLimits())
+	return slices.Concat(chainLimits(), nodeLimits(), sizeLimits(), poolLimits(), stateLimits(), bodyLimits(),
+		portLimits(), relayLimits(), answerLimits(), fileLimits())
 }
 
 // limitGroup returns the limits of one group from rows of name, value and consequence.
@@ -80,6 +80,31 @@ func nodeLimits() []Limit {
 		{"id of an adapter's copy", limitBytes(placement.DataIDMax), "the copy is left out"},
 		{"nodes of `testcluster`", units.FormatInt(limits.TestNodes), "the test fails"},
 		{"nodes of `holdfast dev`", fmt.Sprintf("10 per processor, and %d in all", limits.DevNodes), "it does not start"},
+	})
+}
+
+// sizeLimits repeats unexported constants of the packages transport, gossip, telemetry and resolve.
+func sizeLimits() []Limit {
+	const oldest = "the oldest is closed"
+	return limitGroup("Large clusters", [][3]string{
+		{
+			"nodes that join at once",
+			"what the leader's link carries: each join sends Raft's whole configuration to every node",
+			"joins take longer; [300 nodes need 1.1 GB](../internals/benchmarks.md#hundreds-of-nodes) in all",
+		},
+		{
+			"open files of the leader: about 7 for each node, without clients", "`ulimit -n`",
+			"new streams fail, and the log says why",
+		},
+		{"streams for calls from members, to one node", "16,384", oldest},
+		{"streams for calls from nodes that have not joined", "1,024", oldest},
+		{"concurrent calls of one kind from one member", "256", "they wait"},
+		{"concurrent calls of 32 KiB or more from all members", "256", "they wait"},
+		{"unfinished handshakes on the node port", "1,024", oldest},
+		{"concurrent full exchanges of gossip with one node", "64", oldest + ", and its node tries again"},
+		{"a full exchange of gossip without a gossip key", "8.0 MiB or 16,384 nodes", "it is refused"},
+		{"nodes with telemetry", "8,192", "the load of further ones is unknown"},
+		{"host names that a node remembers for an outage of DNS", "4,096", "the one used longest ago is forgotten"},
 	})
 }
 

@@ -59,3 +59,16 @@ func (c *cluster) writeLarge(prefix string) time.Duration {
 	})
 	return time.Since(began)
 }
+
+// awaitLink waits until a thin link has sent these bytes too.
+func (m *meter) awaitLink(bytes int) {
+	megabits := m.megabits.Load()
+	if megabits == 0 {
+		return
+	}
+	m.mu.Lock()
+	wait := max(time.Until(m.free), 0) + time.Duration(int64(bytes)*8/megabits)*time.Microsecond
+	m.free = time.Now().Add(wait)
+	m.mu.Unlock()
+	time.Sleep(wait)
+}

@@ -20,19 +20,6 @@ type meter struct {
 	free     time.Time // when the link has sent all that waits
 }
 
-// queue returns how long the link needs until it has sent these bytes too.
-func (m *meter) queue(bytes int) time.Duration {
-	megabits := m.megabits.Load()
-	if megabits == 0 {
-		return 0
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	wait := max(time.Until(m.free), 0) + time.Duration(int64(bytes)*8/megabits)*time.Microsecond
-	m.free = time.Now().Add(wait)
-	return wait
-}
-
 type meteredNetwork struct {
 	transport.Network
 	*meter
@@ -105,7 +92,7 @@ func (s *meteredStream) Read(b []byte) (int, error) {
 
 func (s *meteredStream) Write(b []byte) (int, error) {
 	s.count(len(b), s.direction.Swap('w') != 'w')
-	time.Sleep(s.queue(len(b)))
+	s.awaitLink(len(b))
 	return s.Conn.Write(b)
 }
 

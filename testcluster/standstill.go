@@ -80,7 +80,7 @@ func (s *standstill) blockers() string {
 	var lines []string
 	for stack := range strings.SplitSeq(all, "\n\n") {
 		header := stackHeader.FindStringSubmatch(stack)
-		if header == nil || header[3] != s.bubble || strings.Contains(header[2], "(durable)") {
+		if len(header) == 0 || header[3] != s.bubble || strings.Contains(header[2], "(durable)") {
 			continue
 		}
 		where := usersLine(stack)

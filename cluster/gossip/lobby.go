@@ -23,10 +23,11 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/internal/lobby"
 )
 
-const (
-	roleJoiner Role = 3  // in the lobby, a node that cannot bootstrap, so that nobody needs to call it
-	listedMax       = 16 // members that one member lists for a new node
-)
+// roleJoiner marks a node in the lobby that cannot bootstrap, so that nobody needs to call it.
+const roleJoiner Role = 3
+
+// listedMax is how many members one member lists for a new node.
+const listedMax = 16
 
 // lobbyLabel returns the label of a cluster's lobby. The name of the cluster may be as long as a label.
 func lobbyLabel(cluster string) string { return fmt.Sprintf("lobby %x", HashCluster(cluster)) }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
@@ -76,11 +77,7 @@ func (c *Client) startCheck(at subject) *check {
 	go func() {
 		defer close(ch.done)
 		defer cancel()
-		grace := graceMin
-		if at.balanced {
-			grace = graceBalanced
-		}
-		nodes := compare(ctx, at.at, c.probes(ctx, at), grace)
+		nodes := compare(ctx, at, c.probes(ctx, at))
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		ch.nodes = nodes
@@ -106,7 +103,12 @@ func (c *Client) probes(ctx context.Context, of subject) (probes []func() health
 
 // compare probes one node and, unless that is healthy, all others. It has no fixed time limit for an answer,
 // because all nodes may be slow or far away: a node is silent if it takes twice as long as another one.
-func compare(ctx context.Context, at int, probes []func() health, grace time.Duration) []health {
+func compare(ctx context.Context, of subject, probes []func() health) []health {
+	at := of.at
+	grace := graceMin
+	if of.balanced {
+		grace = graceBalanced
+	}
 	type answer struct {
 		from   int
 		health health
@@ -122,12 +124,16 @@ func compare(ctx context.Context, at int, probes []func() health, grace time.Dur
 		select {
 		case <-others:
 			for i := range nodes {
-				if i != at || nodes[at] == leaderless { // an election may have ended meanwhile
+				// An election may have ended meanwhile. But a balancer would send that probe to another node.
+				if i != at || (nodes[at] == leaderless && !of.balanced) {
 					go ask(i)
 				}
 			}
 		case a := <-answers:
 			nodes[a.from] = a.health
+			if of.balanced && !slices.Contains(nodes, silent) {
+				return nodes
+			}
 			took := time.Since(begin) - headStart
 			if end == nil && a.health != silent && a.from != at {
 				end = time.After(max(took, grace))

@@ -13,8 +13,8 @@
 // cancels.
 //
 // One address may stand for several nodes. If it is a name with several IP addresses, a call leaves
-// a failed node after about two seconds. Behind a TCP balancer, it leaves after about five if some
-// probes hang while others succeed, and otherwise at its timeout, as streams do there. With
+// a failed node after about two seconds. Behind a TCP balancer, it leaves within about five if some
+// probes fail while others succeed, and otherwise at its timeout, as streams do there. With
 // [WithHTTPClient], the client only closes its idle connections after a failure.
 //
 // Errors of the cluster are of type [*api.Problem], which has a code.

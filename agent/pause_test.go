@@ -64,3 +64,22 @@ func TestPausedNodeRefusesQueuedWrites(t *testing.T) {
 		}
 	})
 }
+
+// The only voter, as on a laptop that has slept, refuses nothing: no write can have been finished without it.
+func TestPausedOnlyVoterTakesWrites(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *world) {
+		var paused atomic.Int64
+		began := time.Now()
+		<-w.start(1, func(c *Config) {
+			c.BootstrapExpect = 1
+			c.Join = nil
+			c.Testing.Awake = func() time.Duration { return time.Since(began) + time.Duration(paused.Load()) }
+		}).Ready()
+		once := w.client("n1")
+		client.WithRetry(0)(once)
+		paused.Add(int64(time.Hour))
+		if _, err := once.PutChain(t.Context(), "c", api.Spec{}); err != nil {
+			t.Error(err)
+		}
+	})
+}

@@ -99,7 +99,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	defer x.release()
 	defer out.leaveGate()
 	if p == nil {
-		p = x.refuseQueued()
+		p = s.refuseQueued(x)
 	}
 	if p != nil {
 		s.writeProblem(out, p)

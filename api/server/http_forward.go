@@ -77,7 +77,7 @@ func (s *Server) retry(w http.ResponseWriter, x *exchange, here func(context.Con
 	unknown := false
 	x.until = time.Now().Add(x.timeout)
 	for backoff := retryMin; ; backoff = min(2*backoff, retryMax) {
-		if p := x.refuseQueued(); p != nil { // the pause may have begun during an upload, or an earlier attempt
+		if p := s.refuseQueued(x); p != nil { // the pause may have begun during an upload, or an earlier attempt
 			if unknown {
 				break
 			}

@@ -55,12 +55,15 @@ func (x *exchange) lossReason(body api.NullString, allowLoss bool) (string, erro
 
 // refuseQueued refuses a write that may have waited during a long pause of this node. Its caller may have finished it
 // elsewhere, so long ago that the key has expired (docs/internals/rules.md#s20). A caller that still waits retries.
-func (x *exchange) refuseQueued() *api.Problem {
+func (s *Server) refuseQueued(x *exchange) *api.Problem {
 	uploads := x.route.long && x.route.method != http.MethodGet
 	usesKey := x.route.path == lookupPath && x.route.method == http.MethodPost
 	writes := x.route.kind == write || uploads || usesKey
 	if !writes || !backlog.Queued(x.r.Context()) {
 		return nil
+	}
+	if status := s.cfg.Leadership.Status(); status.IsLeader && len(status.Voters) == 1 {
+		return nil // nothing was committed while the only voter was paused
 	}
 	code := api.NotReady
 	if x.forwarded {

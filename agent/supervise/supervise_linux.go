@@ -161,6 +161,7 @@ func (s *supervisor) supervise(command string) (status string, err error) {
 	default:
 	}
 	cmd := exec.CommandContext(context.Background(), "/bin/sh", "-c", command)
+	proctree.DiscardBrokenOutputs()
 	cmd.Stdout, cmd.Stderr = os.Stderr, os.Stderr
 	cmd.Env = append(os.Environ(), runVariable+"="+s.run.Run)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}

@@ -79,6 +79,7 @@ func execute(path string, args []string, adopts bool) error {
 			return err
 		}
 	}
+	proctree.DiscardBrokenOutputs()
 	err := syscall.Exec(path, args, os.Environ())
 	if errors.Is(err, syscall.ENOEXEC) || errors.Is(err, syscall.ENOENT) {
 		return fmt.Errorf("%s: %w; if it is a script, check its #! line", path, err)

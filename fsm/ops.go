@@ -292,7 +292,7 @@ type UnlistedCopy struct {
 	// also Doubted. Level 14.
 	Expires  placement.Time
 	GivesWay bool // its node may get a new copy of the chain before that, because no other node could
-	// Interrupted is that of the [placement.Holder]. Its node is in [placement.Chain].LastResort. Level 15.
+	// Interrupted says that no hand-over of the copy has failed; see [placement.Chain].LastResort. Level 15.
 	Interrupted bool
 }
 

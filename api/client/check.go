@@ -26,7 +26,7 @@ const (
 	healthy
 )
 
-// subject is the node in doubt. A client with only one address names it by the fields after at.
+// subject is the node in doubt. A client with several addresses sets only at. Other clients set the rest.
 type subject struct {
 	at       int
 	peer     string // "ip:port"

@@ -21,7 +21,7 @@ const othersMax = 4
 // packet or answers out of order.
 const graceBalanced = 3 * time.Second
 
-// runShared is run for a client with one address, which several nodes may share by a name or a TCP balancer.
+// runShared replaces run for a client with one address, which several nodes may share by a name or a TCP balancer.
 func (m *monitor) runShared(ctx context.Context, c *Client, k *call) {
 	waits := k.follows || k.wait > 0
 	doubted := false

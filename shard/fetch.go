@@ -40,6 +40,10 @@ const (
 
 // ServeHTTP answers the replicas on other nodes.
 func (s *Set) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if !s.cfg.accepts(r.Header) {
+		http.Error(w, "the request has none of this node's secrets (shard.Config.Secrets)", http.StatusForbidden)
+		return
+	}
 	var f fetch
 	if err := json.NewDecoder(io.LimitReader(r.Body, fetchBytesMax)).Decode(&f); err != nil {
 		http.Error(w, "the request is not that of a replica", http.StatusBadRequest)

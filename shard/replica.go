@@ -136,6 +136,7 @@ func (r *replica) fetch() error {
 	if err != nil {
 		return err
 	}
+	c.cfg.authenticate(req.Header)
 	resp, err := c.cfg.Transport.RoundTrip(req)
 	if err != nil {
 		return err

@@ -14,7 +14,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// Config describes a [Set]. All fields but Transport are required.
+// Config describes a [Set]. All fields but Transport and Secrets are required.
 type Config struct {
 	// Node is the id of this node, as in agent.Config.
 	Node string
@@ -27,6 +27,12 @@ type Config struct {
 	// Transport sends the requests of replicas to http://ADDRESS and [Path]. Each replica keeps one request open.
 	// Use it to add TLS or credentials, or to dial in a test. Default: plain HTTP.
 	Transport http.RoundTripper
+	// Secrets authenticate replicas. This node sends the first, and answers replicas that send any of them. Without
+	// secrets, it answers everyone.
+	//
+	// To introduce a secret node by node, first give all nodes {secret, ""}, which also accepts replicas without
+	// one, and then {secret}. To replace one, use {old, new}, {new, old} and {new}.
+	Secrets []string
 }
 
 // Set has the copies on one node. Create it with [New].
@@ -47,6 +53,8 @@ func New(cfg Config) (*Set, error) {
 		return nil, errors.New("shard: Node, Dir and Open are required")
 	case host == "" || net.ParseIP(host).IsUnspecified() || port == "" || port == "0":
 		return nil, fmt.Errorf("shard: Address: %q is not a host:port that other nodes can dial", cfg.Address)
+	case len(cfg.Secrets) > 0 && cfg.Secrets[0] == "":
+		return nil, errors.New("shard: Secrets: the first one is empty: give a secret, or leave the field out")
 	}
 	if err := makeDir(cfg.Dir); err != nil {
 		return nil, fmt.Errorf("shard: Dir: %w", err)

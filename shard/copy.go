@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,28 +24,38 @@ const measureEvery = 5 * time.Second
 // primary nor a replica.
 type localCopy struct {
 	holder.Replica
-	cfg  *Config
-	gate *holder.Gate
-	dir  string
+	set *Set
+	dir string
 
-	store   Store       // nil until it is opened
-	fresh   atomic.Bool // freshFile exists
-	primary atomic.Pointer[primary]
-	replica *replica
-	senders sync.WaitGroup // calls of Send, which may outlast their primary
-	failure error          // of the last fetch before the last seal
+	// storeLock keeps a step from reading the position while the replica swaps the store. It is no mutex, because
+	// Open and Close may sleep, and a wait for a mutex would then stop simulated time.
+	storeLock chan struct{}
+	store     Store // nil until it is opened
+	fresh     bool  // freshFile exists
+
+	primary   atomic.Pointer[primary]
+	replica   *replica
+	senders   sync.WaitGroup // calls of Send, which may outlast their primary
+	failure   error          // of the last fetch before the last seal
+	noRoom    noRoom         // only the replica uses it
+	promoting chan error     // has the result of a promotion that is still running; nil = none is
 
 	// progress is the most bytes that a fetch has read since one succeeded. So an attempt that starts over counts
 	// only once it has come further than the last one.
 	progress atomic.Uint64
+	size     atomic.Uint64 // of the files
 	health   holder.Health
 	measured time.Time
 }
 
 func (c *localCopy) do(ctx context.Context, step holder.Step) (holder.CopyState, error) {
-	state := holder.CopyState{Role: holder.RoleSealed, Address: c.cfg.Address, Health: c.measure()}
-	if err := c.open(); err != nil {
-		return state, fmt.Errorf("open the store in %s: %w", c.dir, err)
+	state := holder.CopyState{Role: holder.RoleSealed, Address: c.set.cfg.Address, Health: c.measure()}
+	diskErr := c.set.disk.check()
+	if diskErr != nil {
+		state.Warning = diskErr.Error()
+	}
+	if err := c.awaitPromotion(ctx); err != nil {
+		return state, err
 	}
 	err := c.takeRole(ctx, step)
 	switch p := c.primary.Load(); {
@@ -53,9 +64,13 @@ func (c *localCopy) do(ctx context.Context, step holder.Step) (holder.CopyState,
 		state.Role = holder.RolePrimary
 		err = p.steer(ctx, step)
 		state.Confirmed = p.confirmed()
+		if diskErr != nil && step.Serve && p.isReplaceable() {
+			err = diskErr // the node gives a chain up whose steps keep failing
+		}
 	case c.replica != nil:
 		state.Role = holder.RoleReplica
 		err = c.replica.check(ctx, &state.Health)
+		state.Busy = diskErr != nil // so that no hand-over chooses it
 	}
 	if err == nil {
 		state.Position, err = c.position(step.Member)
@@ -63,20 +78,30 @@ func (c *localCopy) do(ctx context.Context, step holder.Step) (holder.CopyState,
 	return state, err
 }
 
+func (c *localCopy) lockStore() (unlock func()) {
+	c.storeLock <- struct{}{}
+	return func() { <-c.storeLock }
+}
+
+// open opens the store, unless it is open. The caller must hold c.storeLock.
 func (c *localCopy) open() error {
 	if c.store != nil {
 		return nil
+	}
+	if err := undoHalfRotation(c.dir); err != nil {
+		return err
 	}
 	dir := filepath.Join(c.dir, storeDir)
 	if err := errors.Join(makeDir(c.dir), makeDir(dir)); err != nil {
 		return err
 	}
-	store, err := c.cfg.Open(dir)
+	_ = removeLeftovers(c.dir) // the next full copy tries again
+	store, err := c.set.cfg.Open(dir)
 	if err != nil {
 		return err
 	}
 	c.store = store
-	c.fresh.Store(exists(filepath.Join(c.dir, freshFile)))
+	c.fresh = exists(filepath.Join(c.dir, freshFile))
 	return syncDir(dir)
 }
 
@@ -95,7 +120,27 @@ func (c *localCopy) takeRole(ctx context.Context, step holder.Step) error {
 	case step.Role == holder.RoleReplica:
 		c.replica = startReplica(c, step)
 	case step.Promote:
-		return c.promote(step)
+		result := make(chan error, 1)
+		go func() { result <- c.promote(step) }()
+		c.promoting = result
+		return c.awaitPromotion(ctx)
+	}
+	return nil
+}
+
+// awaitPromotion returns the result of the running promotion, if there is one. It waits for a slow store beyond
+// ctx, but not for a volume that hangs: the node keeps the chain until the step has ended.
+func (c *localCopy) awaitPromotion(ctx context.Context) error {
+	for c.promoting != nil {
+		select {
+		case err := <-c.promoting:
+			c.promoting = nil
+			return err
+		case <-time.After(probeEvery):
+		}
+		if err := c.set.disk.check(); err != nil && ctx.Err() != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -136,21 +181,23 @@ func (c *localCopy) promote(step holder.Step) error {
 	if err := c.store.Lead(step.Token); err != nil {
 		return fmt.Errorf("the store cannot lead: %w", err)
 	}
-	at, err := c.checkWrite("Lead", step.Token, from.Offset)
-	if err == nil {
-		c.primary.Store(newPrimary(c, from, at))
+	at, err := c.read()
+	if err := cmp.Or(err, checkWrite("Lead", at, step.Token, from.Offset)); err != nil {
+		return err
 	}
-	return err
+	tokens := loadHistory(c.dir).extend(step.Token, from)
+	tokens.save(c.dir)
+	c.primary.Store(newPrimary(c, tokens, at))
+	return nil
 }
 
-// checkWrite returns the position after a method of the store has written under a token.
-func (c *localCopy) checkWrite(method string, token placement.Token, before uint64) (placement.Position, error) {
-	at, err := c.read()
-	if err == nil && (at.Token != token || at.Offset <= before) {
-		err = fmt.Errorf("after %s, the store has token %d and offset %d: want token %d and an offset above %d",
+// checkWrite checks the position after a method of the store has written under a token.
+func checkWrite(method string, at placement.Position, token placement.Token, before uint64) error {
+	if at.Token != token || at.Offset <= before {
+		return fmt.Errorf("after %s, the store has token %d and offset %d: want token %d and an offset above %d",
 			method, at.Token, at.Offset, token, before)
 	}
-	return at, err
+	return nil
 }
 
 // position returns the position of the copy, or nil if it has lost its data (docs/internals/rules.md#r6).
@@ -158,12 +205,12 @@ func (c *localCopy) checkWrite(method string, token placement.Token, before uint
 // A store loses all or nothing, and gets all of a primary's data at once. So only an empty one is in doubt. It has
 // lost nothing if it was empty before it became a member, and has never had data since.
 func (c *localCopy) position(member bool) (*placement.Position, error) {
-	fresh := c.fresh.Load()
-	at, err := c.read()
+	defer c.lockStore()()
+	at, err := c.readLocked()
 	switch {
 	case err != nil:
 		return nil, err
-	case at != placement.Position{} || fresh:
+	case at != placement.Position{} || c.fresh:
 		return &at, nil
 	case member:
 		return nil, nil
@@ -173,8 +220,16 @@ func (c *localCopy) position(member bool) (*placement.Position, error) {
 
 // read returns the position of the store. Before anyone learns that the store has data, the copy ceases to be fresh.
 func (c *localCopy) read() (placement.Position, error) {
+	defer c.lockStore()()
+	return c.readLocked()
+}
+
+func (c *localCopy) readLocked() (placement.Position, error) {
+	if err := c.open(); err != nil {
+		return placement.Position{}, fmt.Errorf("open the store in %s: %w", c.dir, err)
+	}
 	at, err := c.store.Position()
-	if err == nil && at != (placement.Position{}) && c.fresh.Load() {
+	if err == nil && at != (placement.Position{}) && c.fresh {
 		err = c.setFresh(false)
 	}
 	return at, err
@@ -192,15 +247,18 @@ func (c *localCopy) setFresh(fresh bool) error {
 	if err := syncDir(c.dir); err != nil {
 		return err
 	}
-	c.fresh.Store(fresh)
+	c.fresh = fresh
 	return nil
 }
 
 func (c *localCopy) measure() holder.Health {
 	if time.Since(c.measured) >= measureEvery {
 		c.measured = time.Now()
-		c.health.SizeBytes = new(sizeOf(filepath.Join(c.dir, storeDir)))
-		if free, _, err := volume.Size(c.cfg.Dir); err == nil {
+		// Not the sum: the size tells other nodes how much room a copy of this shard needs.
+		size := max(sizeOf(filepath.Join(c.dir, storeDir)), sizeOf(filepath.Join(c.dir, newDir)))
+		c.size.Store(size)
+		c.health.SizeBytes = &size
+		if free, _, err := volume.Size(c.set.cfg.Dir); err == nil {
 			c.health.FreeBytes = new(uint64(free))
 		}
 	}
@@ -208,6 +266,9 @@ func (c *localCopy) measure() holder.Health {
 }
 
 func (c *localCopy) close(ctx context.Context) error {
+	if err := c.awaitPromotion(ctx); c.promoting != nil {
+		return err
+	}
 	if err := c.seal(ctx); err != nil || c.store == nil {
 		return err
 	}

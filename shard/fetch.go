@@ -3,6 +3,7 @@ package shard
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"io"
 	"net/http"
 	"slices"
@@ -17,7 +18,8 @@ import (
 const Path = "/.holdfast/shard"
 
 // A replica posts a fetch to the primary, again and again. Its position confirms what it has. The answer is 200
-// with the output of [Store].Send, 204 if nothing was written for fetchWait, or 409 if the replica is not attached.
+// with the output of [Store].Send, 204 if nothing was written for fetchWait, or 409 if the replica is not attached,
+// or claims a write that the primary lacks.
 type fetch struct {
 	Chain  placement.ChainID `json:"chain"`
 	ID     string            `json:"id"`
@@ -25,10 +27,13 @@ type fetch struct {
 	Leads  placement.Token   `json:"leads"` // under which the primary must lead
 	Token  placement.Token   `json:"token"` // this and Offset are the replica's position
 	Offset uint64            `json:"offset"`
+	Sound  bool              `json:"sound,omitempty"` // the replica's volume takes writes promptly
 }
 
 const (
-	headerSince   = "Holdfast-Since" // the argument of Send
+	headerSince   = "Holdfast-Since"  // the argument of Send
+	headerSize    = "Holdfast-Size"   // of the primary's files, with a full copy
+	headerHistory = "Holdfast-Tokens" // for a replica that lacks the primary's token
 	trailerResult = "Holdfast-Result"
 	resultOK      = "ok" // otherwise the trailer has the error of Send
 
@@ -63,15 +68,19 @@ func (s *Set) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // answer sends a replica what it lacks. It returns false if the replica is not attached.
 func (p *primary) answer(ctx context.Context, w http.ResponseWriter, f *fetch) bool {
-	leave := p.connect(f)
-	if leave == nil {
+	r := p.connect(f.Node)
+	if r == nil {
 		return false
 	}
-	defer leave()
+	defer p.disconnect(r)
+	if f.Token == p.token && !p.has(f.Offset) {
+		http.Error(w, fmt.Sprintf("the primary has not written offset %d", f.Offset), http.StatusConflict)
+		return true
+	}
+	since := p.confirm(r, f)
 	ctx, cancel := context.WithTimeout(ctx, fetchWait)
 	defer cancel()
 	defer context.AfterFunc(p.life, cancel)()
-	since := p.shared(placement.Position{Token: f.Token, Offset: f.Offset})
 	w.Header().Set(headerSince, strconv.FormatUint(since, 10))
 	if !p.await(ctx, func() bool { return p.offset > since }) {
 		w.WriteHeader(http.StatusNoContent)
@@ -79,49 +88,83 @@ func (p *primary) answer(ctx context.Context, w http.ResponseWriter, f *fetch) b
 	}
 	w.Header().Set("Content-Type", "application/octet-stream")
 	w.Header().Set("Trailer", trailerResult)
-	if since == 0 { // it may take long until the first byte
-		_ = http.NewResponseController(w).Flush()
+	if f.Token != p.token {
+		w.Header().Set(headerHistory, p.history.String())
+	}
+	if since == 0 {
+		w.Header().Set(headerSize, strconv.FormatUint(p.size.Load(), 10))
+		_ = http.NewResponseController(w).Flush() // it may take long until the first byte
 	}
 	result := resultOK
-	if err := p.store.Send(sender{p.life, w}, since); err != nil {
+	out := &sender{life: p.life, w: w}
+	if err := p.store.Send(out, since); err != nil {
 		result = "Send has failed: " + err.Error()
+		if !out.failed { // the store may have trimmed its log
+			p.update(func() { r.needsAll = true })
+		}
 	}
 	w.Header().Set(trailerResult, result)
 	return true
 }
 
-// connect records a fetch, and returns the function that records its end, or nil if the replica is not attached.
-func (p *primary) connect(f *fetch) (leave func()) {
+// connect records the start of a fetch, which keeps the store open. It returns nil if the replica is not attached.
+func (p *primary) connect(node placement.NodeID) *attachment {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	r := p.replicas[node]
+	if r != nil {
+		r.open++
+		p.senders.Add(1)
+	}
+	return r
+}
+
+func (p *primary) disconnect(r *attachment) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	r.open--
+	r.seen = time.Now()
+	p.senders.Done()
+}
+
+// has reports whether the store has reached an offset. Send can pass on a write before its call of [Use] has raised
+// p.offset.
+func (p *primary) has(offset uint64) bool {
+	p.mu.Lock()
+	known := p.offset
+	p.mu.Unlock()
+	if offset <= known {
+		return true
+	}
+	at, err := p.store.Position()
+	return err == nil && offset <= at.Offset
+}
+
+// confirm records what a replica has, and returns the offset after which it needs the changes.
+func (p *primary) confirm(r *attachment, f *fetch) (since uint64) {
 	p.update(func() {
-		r := p.replicas[f.Node]
-		if r == nil {
-			return
-		}
+		r.sound = f.Sound
 		r.offset = 0
 		if f.Token == p.token {
 			r.offset = f.Offset
+			r.needsAll = false
 		}
-		r.open++
-		p.senders.Add(1)
-		leave = func() {
-			p.mu.Lock()
-			defer p.mu.Unlock()
-			r.open--
-			r.seen = time.Now()
-			p.senders.Done()
+		if !r.needsAll {
+			since = p.history.shared(placement.Position{Token: f.Token, Offset: f.Offset})
 		}
 	})
-	return leave
+	return since
 }
 
 // sender writes to a replica while that takes the bytes, and the primary leads.
 type sender struct {
-	life context.Context
-	w    http.ResponseWriter
+	life   context.Context
+	w      http.ResponseWriter
+	failed bool // the replica has not taken some bytes
 }
 
 // Write implements io.Writer.
-func (s sender) Write(p []byte) (written int, err error) {
+func (s *sender) Write(p []byte) (written int, err error) {
 	for part := range slices.Chunk(p, writeBytesMax) {
 		if s.life.Err() != nil {
 			return written, errNotPrimary
@@ -130,6 +173,7 @@ func (s sender) Write(p []byte) (written int, err error) {
 		n, err := s.w.Write(part)
 		written += n
 		if err != nil {
+			s.failed = true
 			return written, err
 		}
 	}

@@ -3,20 +3,28 @@ package shard
 import (
 	"errors"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 	"strings"
 
 	"github.com/holdfast-cluster/holdfast/holder"
+	"github.com/holdfast-cluster/holdfast/internal/sys/volume"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 // Each copy has the directory CHAIN@ID, with these files.
 const (
 	storeDir     = "data"
+	newDir       = "data.new" // a full copy that is being built
+	oldDir       = "data.old" // the store that it replaces
+	historyFile  = "tokens"   // see history
 	freshFile    = "fresh"    // exists while the store is empty, and has lost nothing
 	incomingFile = "incoming" // what a replica is about to receive
 )
+
+// probeFile lies beside the copies for a moment; see disk.
+const probeFile = ".holdfast-probe"
 
 // droppedSuffix marks a directory that is being deleted, so that no crash leaves half a copy.
 const droppedSuffix = "~"
@@ -80,6 +88,14 @@ func syncDir(dir string) error {
 	}
 	defer f.Close()
 	return f.Sync()
+}
+
+func freeBytesOf(dir string) int64 {
+	free, _, err := volume.Size(dir)
+	if err != nil {
+		return math.MaxInt64
+	}
+	return free
 }
 
 // sizeOf returns the bytes of all files below dir. It leaves out those that vanish meanwhile.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/holder"
@@ -18,8 +19,9 @@ type primary struct {
 	gate    *holder.Gate
 	senders *sync.WaitGroup
 	token   placement.Token
-	from    placement.Position // of the store before it began to lead
-	life    context.Context    // ends with the role
+	size    *atomic.Uint64 // of the files
+	history history
+	life    context.Context // ends with the role
 	end     context.CancelFunc
 	clients *admission // nil while they are locked out; only steps use it
 
@@ -33,9 +35,15 @@ type primary struct {
 
 // attachment is what a primary knows about an attached replica.
 type attachment struct {
-	offset uint64 // that it has under this token; 0 = none
-	open   int    // its requests
-	seen   time.Time
+	offset   uint64 // that it has under this token; 0 = none
+	open     int    // its requests
+	seen     time.Time
+	sound    bool // its volume takes writes promptly
+	needsAll bool // the store has failed to send it the changes since an earlier token
+}
+
+func (r *attachment) isConnected() bool {
+	return r.offset > 0 && (r.open > 0 || time.Since(r.seen) < fetchWait)
 }
 
 // admission is a period in which the gate is open.
@@ -47,10 +55,10 @@ type admission struct {
 	drained chan struct{}
 }
 
-func newPrimary(c *localCopy, from, at placement.Position) *primary {
+func newPrimary(c *localCopy, tokens history, at placement.Position) *primary {
 	p := &primary{
-		store: c.store, gate: c.gate, senders: &c.senders,
-		token: at.Token, from: from, offset: at.Offset, changed: make(chan struct{}),
+		store: c.store, gate: &c.set.gate, senders: &c.senders, size: &c.size,
+		token: at.Token, history: tokens, offset: at.Offset, changed: make(chan struct{}),
 	}
 	p.life, p.end = context.WithCancel(context.Background())
 	return p
@@ -188,18 +196,28 @@ func (p *primary) confirmed() map[placement.NodeID]uint64 {
 	defer p.mu.Unlock()
 	offsets := map[placement.NodeID]uint64{}
 	for node, r := range p.replicas {
-		if r.offset > 0 && (r.open > 0 || time.Since(r.seen) < fetchWait) {
+		if r.isConnected() {
 			offsets[node] = r.offset
 		}
 	}
 	return offsets
 }
 
-// shared returns the offset up to which a copy has the primary's own writes and no others, or 0 if that is not
-// known. A token has one primary, so two positions with the same token lie on one history.
-func (p *primary) shared(at placement.Position) uint64 {
-	if at.Token == p.token || (at.Token == p.from.Token && at.Offset <= p.from.Offset) {
-		return at.Offset
+// isReplaceable reports whether the replicas would do better than a primary whose volume takes no writes. If not,
+// that primary at least serves reads.
+func (p *primary) isReplaceable() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	var connected, sound int
+	for _, r := range p.replicas {
+		if !r.isConnected() {
+			continue
+		}
+		connected++
+		if r.sound && (p.acks > 0 || r.offset >= p.offset) { // with acks 0, a failover loses what it lacks
+			sound++
+		}
 	}
-	return 0
+	canSeal := p.acks == 0 || connected > len(p.replicas)-p.acks // docs/internals/rules.md#r2
+	return canSeal && sound > 0 && sound >= min(p.acks+1, len(p.replicas))
 }

@@ -1,7 +1,6 @@
 package shard
 
 import (
-	"bufio"
 	"bytes"
 	"cmp"
 	"context"
@@ -11,9 +10,9 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"path/filepath"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/holder"
@@ -39,10 +38,15 @@ type replica struct {
 	copy    *localCopy
 	primary string
 	token   placement.Token
+	from    *placement.Position // where the primary began; nil = unknown
 	ctx     context.Context
 	cancel  context.CancelFunc
 	tried   chan struct{} // closed after the first fetch
 	done    chan struct{}
+
+	refilling atomic.Pointer[refill]
+	turn      *refillQueue // in which it is this copy's turn; nil = none
+	spools    bool         // the next full copy goes through a file
 
 	mu      sync.Mutex
 	failure error // of the last fetch
@@ -51,7 +55,7 @@ type replica struct {
 
 func startReplica(c *localCopy, step holder.Step) *replica {
 	r := &replica{
-		copy: c, primary: step.Primary, token: step.Token, failure: c.failure, worked: time.Now(),
+		copy: c, primary: step.Primary, token: step.Token, from: step.From, failure: c.failure, worked: time.Now(),
 		tried: make(chan struct{}), done: make(chan struct{}),
 	}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
@@ -82,12 +86,20 @@ func (r *replica) check(ctx context.Context, health *holder.Health) error {
 		}
 	}
 	health.Progress = r.copy.progress.Load()
+	f := r.refilling.Load()
+	if f != nil && f.waiting.Load() {
+		health.Progress += f.queue.bytes.Load() // a copy without progress is given up
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if errors.Is(r.failure, errStore) {
 		return r.failure
 	}
-	if r.failure != nil && time.Since(r.worked) >= warnAfter {
+	switch {
+	case health.Warning != "" || time.Since(r.worked) < warnAfter:
+	case f != nil && f.replaces:
+		health.Warning = f.describe()
+	case r.failure != nil && (f == nil || time.Since(f.began) < warnAfter):
 		health.Warning = fmt.Sprintf("cannot follow http://%s%s: %v", r.primary, Path, r.failure)
 	}
 	return nil
@@ -99,6 +111,10 @@ func (r *replica) run() {
 	r.copy.senders.Wait()
 	for pause := time.Duration(0); ; {
 		err := r.fetch()
+		for errors.Is(err, errQueued) || errors.Is(err, errImmovable) {
+			err = r.fetch()
+		}
+		r.endTurn()
 		if r.ctx.Err() != nil {
 			return
 		}
@@ -124,20 +140,23 @@ func (r *replica) run() {
 func (r *replica) fetch() error {
 	c := r.copy
 	at, err := c.read()
-	if err != nil {
+	if err := cmp.Or(err, c.checkRoom()); err != nil {
 		return fmt.Errorf("%w: %w", errStore, err)
 	}
 	ctx, cancel := context.WithCancelCause(r.ctx)
 	defer cancel(nil)
 	silence := time.AfterFunc(answerTimeout, func() { cancel(os.ErrDeadlineExceeded) })
 	defer silence.Stop()
-	body, _ := json.Marshal(fetch{c.Chain, c.ID, placement.NodeID(c.cfg.Node), r.token, at.Token, at.Offset})
+	body, _ := json.Marshal(fetch{
+		Chain: c.Chain, ID: c.ID, Node: placement.NodeID(c.set.cfg.Node), Leads: r.token,
+		Token: at.Token, Offset: at.Offset, Sound: c.set.disk.sound(),
+	})
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+r.primary+Path, bytes.NewReader(body))
 	if err != nil {
 		return err
 	}
-	c.cfg.authenticate(req.Header)
-	resp, err := c.cfg.Transport.RoundTrip(req)
+	c.set.cfg.authenticate(req.Header)
+	resp, err := c.set.cfg.Transport.RoundTrip(req)
 	if err != nil {
 		return err
 	}
@@ -150,32 +169,28 @@ func (r *replica) fetch() error {
 	if resp.StatusCode == http.StatusNoContent {
 		return nil
 	}
-	return r.receive(resp, since, func() { silence.Reset(readTimeout) })
+	if err := r.receive(&answer{resp: resp, silence: silence}, since); err != nil {
+		return err
+	}
+	if at.Token != r.token {
+		r.saveHistory(resp.Header.Get(headerHistory))
+	}
+	return nil
 }
 
-// receive passes an answer to the store. It goes through a file, so that the store never sees half of it, and never
-// waits for the network in a transaction.
-func (r *replica) receive(resp *http.Response, since uint64, alive func()) error {
-	file, err := os.Create(filepath.Join(r.copy.dir, incomingFile))
+// receive stores the primary's changes after an offset.
+func (r *replica) receive(a *answer, since uint64) error {
+	err := a.readHead()
 	if err != nil {
-		return fmt.Errorf("%w: %w", errStore, err)
+		return err
 	}
-	defer os.Remove(file.Name())
-	defer file.Close()
-	in := &meter{Reader: resp.Body, replica: r, alive: alive}
-	size, err := io.Copy(file, in)
-	switch result := resp.Trailer.Get(trailerResult); {
-	case in.err != nil:
-		return in.err
-	case err != nil:
-		return fmt.Errorf("%w: %w", errStore, err)
-	case result != resultOK:
-		return errors.New(cmp.Or(result, "the answer is not complete"))
+	if since == 0 {
+		err = r.refill(a)
+	} else {
+		err = r.receiveInPlace(a, since)
 	}
-	in.Reader = io.NewSectionReader(file, 0, size)
-	err = r.copy.store.Receive(bufio.NewReader(in), since)
-	if err == nil {
-		_, err = r.copy.checkWrite("Receive", r.token, since)
+	if a.err != nil {
+		return a.err
 	}
 	if err != nil {
 		return fmt.Errorf("%w: %w", errStore, err)
@@ -184,28 +199,11 @@ func (r *replica) receive(resp *http.Response, since uint64, alive func()) error
 	return nil
 }
 
-// meter reads for a replica until that is stopped, and records its progress.
-type meter struct {
-	io.Reader
-	replica *replica
-	alive   func()
-	bytes   uint64
-	err     error // of Reader, other than io.EOF
-}
-
-// Read implements io.Reader.
-func (m *meter) Read(p []byte) (int, error) {
-	if err := m.replica.ctx.Err(); err != nil {
-		return 0, err
+// saveHistory keeps the history that the primary has sent. A primary of release 0.5.0 sends none.
+func (r *replica) saveHistory(sent string) {
+	if sent != "" {
+		parseHistory(sent).save(r.copy.dir)
+	} else if r.from != nil {
+		loadHistory(r.copy.dir).extend(r.token, *r.from).save(r.copy.dir)
 	}
-	m.alive()
-	n, err := m.Reader.Read(p)
-	m.bytes += uint64(n)
-	if progress := &m.replica.copy.progress; m.bytes > progress.Load() {
-		progress.Store(m.bytes)
-	}
-	if !errors.Is(err, io.EOF) {
-		m.err = err
-	}
-	return n, err
 }

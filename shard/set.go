@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/holder"
@@ -22,7 +23,8 @@ type Config struct {
 	Dir string
 	// Address is the host:port at which other nodes and clients reach your HTTP server.
 	Address string
-	// Open opens the store in a directory, or creates one if the directory is empty.
+	// Open opens the store in a directory, or creates one if the directory is empty. The directory may be
+	// renamed while the store is closed, and during a full copy a shard has two open stores.
 	Open func(dir string) (Store, error)
 	// Transport sends the requests of replicas to http://ADDRESS and [Path]. Each replica keeps one request open.
 	// Use it to add TLS or credentials, or to dial in a test. Default: plain HTTP.
@@ -40,6 +42,11 @@ type Set struct {
 	cfg   Config
 	gate  holder.Gate
 	steps sync.WaitGroup
+
+	disk         disk
+	freeBytes    func() int64 // on the volume; the largest number if that is unknown
+	small, large refillQueue
+	immovable    atomic.Bool // see errImmovable
 
 	mu     sync.Mutex
 	copies map[holder.Replica]*localCopy // nil after Close
@@ -62,7 +69,14 @@ func New(cfg Config) (*Set, error) {
 	if cfg.Transport == nil {
 		cfg.Transport = &http.Transport{MaxIdleConnsPerHost: 1024, IdleConnTimeout: time.Minute}
 	}
-	return &Set{cfg: cfg, copies: map[holder.Replica]*localCopy{}}, nil
+	return &Set{
+		cfg:       cfg,
+		disk:      disk{write: func() error { return writeProbe(cfg.Dir) }},
+		freeBytes: func() int64 { return freeBytesOf(cfg.Dir) },
+		small:     refillQueue{turns: make(chan struct{}, refillsMax)},
+		large:     refillQueue{turns: make(chan struct{}, refillsMax)},
+		copies:    map[holder.Replica]*localCopy{},
+	}, nil
 }
 
 // Enter lets a request in if this node has the primary of its shard; see [holder.Gate.Enter]. At a hand-over,
@@ -107,7 +121,7 @@ func (s *Set) begin(name holder.Replica) (*localCopy, error) {
 		return nil, fmt.Errorf("the set of shards: %w", os.ErrClosed)
 	}
 	if s.copies[name] == nil {
-		s.copies[name] = &localCopy{Replica: name, cfg: &s.cfg, gate: &s.gate, dir: dirOf(s.cfg.Dir, name)}
+		s.copies[name] = &localCopy{Replica: name, set: s, dir: dirOf(s.cfg.Dir, name), storeLock: make(chan struct{}, 1)}
 	}
 	s.steps.Add(1)
 	return s.copies[name], nil
@@ -120,6 +134,7 @@ func (s *Set) Close() error {
 	s.copies = nil
 	s.mu.Unlock()
 	s.steps.Wait()
+	defer s.disk.probes.Wait()
 	var err error
 	for _, c := range copies {
 		err = errors.Join(err, c.close(context.Background()))

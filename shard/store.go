@@ -27,10 +27,14 @@ type Store interface {
 	// all its data every time.
 	// A write to w can block for seconds, so hold no lock that requests need.
 	Send(w io.Writer, since uint64) error
-	// Receive stores what the primary's Send has written for since, with its position, in one transaction.
-	// since is this copy's offset, or 0. With 0, Receive replaces all data, because this copy may have writes that
-	// the primary lacks.
-	// r reads a local file, which is complete.
+	// Receive stores what the primary's Send has written for since, with its position. All is on disk when it returns.
+	//
+	// If since is above 0, it is this copy's offset. Then r is local and complete, and Receive is one transaction.
+	//
+	// With 0, Receive replaces all data. It is called on a new store in a directory of its own, which takes the place
+	// of the old one only if all goes well. So it may use many transactions, or write a file that Send has copied. r
+	// then reads from the network, and can fail. Only a store that does not move with its directory, such as one in
+	// memory, gets this call itself, with a complete reader.
 	Receive(r io.Reader, since uint64) error
 	io.Closer
 }

@@ -37,7 +37,7 @@ type localCopy struct {
 	replica   *replica
 	senders   sync.WaitGroup // calls of Send, which may outlast their primary
 	failure   error          // of the last fetch before the last seal
-	noRoom    noRoom         // only the replica uses it
+	noRoom    noRoom         // belongs to the replica, while there is one
 	promoting chan error     // has the result of a promotion that is still running; nil = none is
 
 	// progress is the most bytes that a fetch has read since one succeeded. So an attempt that starts over counts
@@ -71,6 +71,8 @@ func (c *localCopy) do(ctx context.Context, step holder.Step) (holder.CopyState,
 		state.Role = holder.RoleReplica
 		err = c.replica.check(ctx, &state.Health)
 		state.Busy = diskErr != nil // so that no hand-over chooses it
+	case !step.Member && c.noRoom.err != nil:
+		err = c.makeRoom(ctx)
 	}
 	if err == nil {
 		state.Position, err = c.position(step.Member)
@@ -187,6 +189,7 @@ func (c *localCopy) promote(step holder.Step) error {
 	}
 	tokens := loadHistory(c.dir).extend(step.Token, from)
 	tokens.save(c.dir)
+	c.noRoom = noRoom{} // its data is no longer outdated
 	c.primary.Store(newPrimary(c, tokens, at))
 	return nil
 }

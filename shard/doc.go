@@ -19,7 +19,8 @@
 // a fixed number of shards. [Use] returns when so many replicas have a write. With acks 0, moves lose nothing either,
 // but a failover can. examples/shards is a whole service, with its test.
 //
-// The package does not authenticate replicas: whoever reaches [Path] can read all data, and confirm writes. Guard it
-// like the rest of your service, and give [Config].Transport the credentials. Everything is safe for concurrent use.
-// Each replica has one goroutine.
+// Set [Config].Secrets: without them, whoever reaches [Path] can read all data, and confirm writes. Test your store
+// with package shardtest.
+//
+// Everything is safe for concurrent use. Each replica has one goroutine.
 package shard

@@ -131,6 +131,21 @@ func (c *localCopy) checkRoom() error {
 	return nil
 }
 
+// makeRoom deletes the outdated data beside which a full copy did not fit. That is safe once the copy has left the
+// members, because the others then have every write (docs/internals/rules.md#r1).
+func (c *localCopy) makeRoom(ctx context.Context) error {
+	if err := c.close(ctx); err != nil {
+		return err
+	}
+	if err := dropCopy(c.set.cfg.Dir, c.Replica, ""); err != nil {
+		return err
+	}
+	c.noRoom = noRoom{}
+	c.failure = nil
+	c.progress.Store(0)
+	return nil
+}
+
 // fill passes a full answer to a new store. It fails unless that was complete, whatever the store says.
 func (f *refill) fill(ctx context.Context, set *Set, store Store, from io.Reader) error {
 	in := &refillReader{Reader: from, ctx: ctx, set: set, refill: f}

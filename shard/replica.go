@@ -196,6 +196,7 @@ func (r *replica) receive(a *answer, since uint64) error {
 		return fmt.Errorf("%w: %w", errStore, err)
 	}
 	r.copy.progress.Store(0)
+	r.copy.noRoom = noRoom{}
 	return nil
 }
 

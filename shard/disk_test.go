@@ -1,0 +1,112 @@
+package shard_test
+
+import (
+	"errors"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// breakDisks gives the volumes of some nodes a fault, until mend is called.
+func (f *fleet) breakDisks(kind string, nodes ...int) (mend func()) {
+	mended := make(chan struct{})
+	fault := func() error {
+		switch kind {
+		case "takes no writes":
+			return syscall.EROFS
+		case "lacks descriptors":
+			return syscall.EMFILE
+		case "is slow":
+			time.Sleep(15 * time.Second)
+		case "hangs":
+			<-mended
+		}
+		return nil
+	}
+	for _, node := range nodes {
+		f.on[node].fault.Store(&fault)
+	}
+	return func() {
+		for _, node := range nodes {
+			f.on[node].fault.Store(nil)
+		}
+		close(mended)
+		f.Advance(20 * time.Second)
+	}
+}
+
+func (f *fleet) writesWithin(d time.Duration) bool {
+	for end := time.Now().Add(d); time.Now().Before(end); f.Advance(time.Second) {
+		if f.write("s", 1) == nil {
+			return true
+		}
+	}
+	return false
+}
+
+// A primary whose volume fails gives way, and status says why.
+func TestPrimaryOnFailedVolume(t *testing.T) {
+	for _, kind := range []string{"hangs", "takes no writes"} {
+		withFleet(t, "", func(f *fleet) {
+			defer f.breakDisks(kind, 1)()
+			if !f.writesWithin(30 * time.Second) {
+				t.Errorf("the volume %s, and the shard takes no writes", kind)
+			}
+			f.wantFinding("its volume " + kind)
+			f.wantWhole(2, 1)
+		})
+	}
+}
+
+// A primary stays, and serves reads, if no other copy would do better.
+func TestPrimaryStays(t *testing.T) {
+	for name, trouble := range map[string]func(*fleet) func(){
+		"all are slow":      func(f *fleet) func() { return f.breakDisks("is slow", 1, 2, 3) },
+		"all hang":          func(f *fleet) func() { return f.breakDisks("hangs", 1, 2, 3) },
+		"all are read-only": func(f *fleet) func() { return f.breakDisks("takes no writes", 1, 2, 3) },
+		"too many clients":  func(f *fleet) func() { return f.breakDisks("lacks descriptors", 1) },
+		"a replica is down": func(f *fleet) func() {
+			f.Stop(3)
+			return f.breakDisks("hangs", 1)
+		},
+		"a request is slow, and fails": func(f *fleet) func() {
+			f.use("s", func(*rows) error {
+				time.Sleep(25 * time.Second)
+				return errors.New("input/output error")
+			})
+			return func() {}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withFleet(t, "", func(f *fleet) {
+				token := f.View(1).Owner("s").Token
+				mend := trouble(f)
+				f.Advance(40 * time.Second)
+				err := f.use("s", func(*rows) error { return nil })
+				mend()
+				if now := f.View(1).Owner("s").Token; err != nil || now != token {
+					t.Errorf("token %d has become %d; a read: %v", token, now, err)
+				}
+			})
+		})
+	}
+}
+
+// A replica whose volume hangs is no successor. If it was chosen before that was known, it gives the shard back.
+func TestSuccessorOnHangingVolume(t *testing.T) {
+	for _, known := range []bool{false, true} {
+		withFleet(t, "", func(f *fleet) {
+			defer f.breakDisks("hangs", 2)()
+			if known {
+				f.Advance(15 * time.Second)
+			}
+			if _, err := f.Client().HandOver(f.t.Context(), "s", "n2", "test"); (err != nil) != known {
+				t.Errorf("the fault is known: %v; the hand-over: %v", known, err)
+			}
+			f.Advance(time.Second)
+			if !f.writesWithin(35 * time.Second) {
+				t.Error("the shard takes no writes")
+			}
+		})
+	}
+}

@@ -71,7 +71,7 @@ func (c *localCopy) do(ctx context.Context, step holder.Step) (holder.CopyState,
 		state.Role = holder.RoleReplica
 		err = c.replica.check(ctx, &state.Health)
 		state.Busy = diskErr != nil // so that no hand-over chooses it
-	case !step.Member && c.noRoom.err != nil:
+	case !step.Member && c.noRoom.token > step.Seal:
 		err = c.makeRoom(ctx)
 	}
 	if err == nil {
@@ -189,7 +189,6 @@ func (c *localCopy) promote(step holder.Step) error {
 	}
 	tokens := loadHistory(c.dir).extend(step.Token, from)
 	tokens.save(c.dir)
-	c.noRoom = noRoom{} // its data is no longer outdated
 	c.primary.Store(newPrimary(c, tokens, at))
 	return nil
 }

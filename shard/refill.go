@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/internal/text/units"
+	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 // Limits of full copies.
@@ -45,9 +46,10 @@ type refill struct {
 
 // noRoom is a full copy that did not fit. To repeat it at once would fill the volume again and again.
 type noRoom struct {
-	err  error
-	at   time.Time
-	free int64
+	err   error
+	token placement.Token // of the primary
+	at    time.Time
+	free  int64
 }
 
 // refill replaces the data of the copy by a full answer.
@@ -83,7 +85,7 @@ func (r *replica) refill(a *answer) error {
 	if errors.Is(err, syscall.ENOSPC) {
 		err = fmt.Errorf("a full copy does not fit: its volume has %s free, and was full after %s",
 			units.FormatSize(free), f.amount())
-		c.noRoom = noRoom{err: err, at: time.Now(), free: c.set.freeBytes()}
+		c.noRoom = noRoom{err: err, token: r.token, at: time.Now(), free: c.set.freeBytes()}
 	}
 	return err
 }
@@ -132,7 +134,7 @@ func (c *localCopy) checkRoom() error {
 }
 
 // makeRoom deletes the outdated data beside which a full copy did not fit. That is safe once the copy has left the
-// members, because the others then have every write (docs/internals/rules.md#r1).
+// members under the same primary, because the others then have every write (docs/internals/rules.md#r1).
 func (c *localCopy) makeRoom(ctx context.Context) error {
 	if err := c.close(ctx); err != nil {
 		return err

@@ -35,6 +35,11 @@ func TestManyStandbys(t *testing.T) {
 			t.Errorf("the standby heard from its new leader %d times in 5 s", heard)
 		}
 
+		// When a write meets a heartbeat and the news of a commit, the leader first dials another stream. On
+		// short links, those two round trips cannot be mistaken for a pause.
+		w.net.Delay("n2", "n1", 100*time.Microsecond)
+		w.net.Delay("n2", fmt.Sprint("n", servers), 100*time.Microsecond)
+
 		w.write("lone")
 		advance(5 * time.Millisecond)
 		if !standby.has("lone") {

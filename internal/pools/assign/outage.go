@@ -15,12 +15,10 @@ const (
 )
 
 // A start that waits for a database seems to run until its connect timeout, however soon the broken chains fail. So
-// balance widens in two steps, which outlast the timeouts of 30 s and of 60 s.
+// a trial move must outlast the usual timeouts of up to a minute.
 const (
-	proofOfFew = 35 * time.Second // once a moved chain has run for so long, fewMoves more may follow
-	proofOfAll = 65 * time.Second // and then all others
-	proofLasts = 75 * time.Second // after that; longer than proofOfAll, so that later moves renew the proof in time
-	fewMoves   = 7
+	proofAfter = 65 * time.Second // once a moved chain has run for so long, all others may follow
+	proofLasts = 75 * time.Second // after that; longer than proofAfter, so that later moves renew the proof in time
 )
 
 // outage is a series of failures that are neither those of one worker nor those of a scanner. If it has several
@@ -33,7 +31,7 @@ type outage struct {
 	since       placement.Time    // from when several chains have failed
 
 	moves    map[placement.ChainID]*trialMove
-	open     int                     // moves whose chain has yet to run for proofOfFew
+	open     int                     // moves whose chain has yet to run for proofAfter
 	allowed  int                     // how many moves may be open, by what the others have shown
 	failed   placement.Time          // when a moved chain has failed last
 	failedOn []placement.Incarnation // workers that have failed at a trial move, until they run several chains
@@ -137,9 +135,8 @@ func (p *Pool) settleMoves(v *placement.View, now placement.Time) {
 	out.failedOn = slices.DeleteFunc(out.failedOn, func(id placement.Incarnation) bool {
 		return p.workers[id] == nil || p.workers[id].runs.chains > 1 || !out.suspected(now)
 	})
-	few := max(proofOfFew, p.patience(now))
-	all := max(proofOfAll, few)
-	var proof time.Duration
+	needed := max(proofAfter, p.patience(now))
+	proven := false
 	out.open = 0
 	for _, id := range slices.Sorted(maps.Keys(out.moves)) {
 		m := out.moves[id]
@@ -147,20 +144,16 @@ func (p *Pool) settleMoves(v *placement.View, now placement.Time) {
 		switch ran := p.runsFor(o, now); {
 		case o == nil || now.Sub(m.began) >= placement.CrashMemory: // or one chain could stop balance for good
 			delete(out.moves, id)
-		case ran < max(few, m.failedAfter*3/2):
+		case ran < max(needed, m.failedAfter*3/2):
 			out.open++
-		case o.Node != m.to || m.failedAfter > 0 || ran >= all+proofLasts:
+		case o.Node != m.to || m.failedAfter > 0 || ran >= needed+proofLasts:
 			delete(out.moves, id)
-		case m.began > out.failed && o.Since.Add(few) > p.roster.lastJoin:
-			proof = max(proof, ran)
+		case m.began > out.failed && o.Since.Add(needed) > p.roster.lastJoin:
+			proven = true
 		}
 	}
-	switch {
-	case proof < few || slices.ContainsFunc(out.failedOn, p.Takes):
-		out.allowed = 1
-	case proof < all:
-		out.allowed = fewMoves
-	default:
+	out.allowed = 1
+	if proven && !slices.ContainsFunc(out.failedOn, p.Takes) {
 		out.allowed = math.MaxInt
 	}
 }

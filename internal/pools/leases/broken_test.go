@@ -119,13 +119,16 @@ func (r *brokenRig) wantStopped(most int) {
 	}
 }
 
+// trialSeconds is how long W16 watches a trial move.
+const trialSeconds = 65
+
 // W16: broken chains keep no new worker from its share, also if the leader changes during the trial move.
 func TestW16ScaleOutBesideBrokenChains(t *testing.T) {
 	besideBroken(t, func(r *brokenRig) {
 		added := r.start("p", 3)
 		r.live(5)
 		r.failOver()
-		r.live(90)
+		r.live(2*trialSeconds + 20)
 		if n := r.lastingOn(added...); n < 8 {
 			r.t.Errorf("the new workers have %d of 24 lasting chains", n)
 		}
@@ -140,7 +143,7 @@ func TestW16LowScoreBesideBrokenChains(t *testing.T) {
 			return
 		}
 		r.low = r.workers[0].Session
-		r.live(60)
+		r.live(trialSeconds + 25)
 		if n := r.lastingOn(r.workers[0]); n > 0 {
 			r.t.Errorf("%d lasting chains stay", n)
 		}
@@ -178,7 +181,7 @@ func TestW16TrialMoveToBrokenWorkers(t *testing.T) {
 func TestW16OutageWithConnectTimeout(t *testing.T) {
 	sweep.Long(t)
 	for _, scored := range []bool{false, true} {
-		for _, x := range []struct{ timeout, stopped int }{{15, 1}, {30, 1}, {60, 8}, {120, 14}} {
+		for _, x := range []struct{ timeout, stopped int }{{15, 1}, {30, 1}, {60, 1}, {120, 14}} {
 			t.Run(fmt.Sprintf("scored=%v,timeout=%d", scored, x.timeout), func(t *testing.T) {
 				r := &brokenRig{scored: scored, broken: 2, timeout: time.Duration(x.timeout) * time.Second}
 				r.begin(t)

@@ -239,6 +239,8 @@ func (t *tx) requestHandOver(c *placement.Chain, to placement.NodeID, cause plac
 		if verdict := v.MayOwn(c, to); !verdict.OK() {
 			return verdict
 		}
+	case cause == placement.YieldImpaired && o.Replication != nil && len(o.Replication.Ceilings) > 0:
+		// The best copy may be no live holder, so the seals choose it (docs/internals/rules.md#r12).
 	default:
 		next := v.Successor(c, func(n *placement.Node) int { return t.owners.byNode.count(n.ID) + 1 })
 		if next == nil {

@@ -103,15 +103,23 @@ func (t *tx) grantPrimary(b *GrantPrimary) Result {
 	}
 	r.Members = withMember(r.Members, placement.Member{Node: n.ID, Address: b.Address})
 	r.DirectTTL = t.directTTL(t.chain(b.Chain))
+	t.skipSealedTokens(seals)
 	token := t.nextRevision()
 	if len(r.Members) != len(old.Replication.Members) {
 		r.Revision = token
 	}
 	// A copy that the last such grant would have set aside may lead first. Only it has what it begins with.
 	branch := t.level >= feature.Steady && r.Lossy != nil && r.From != nil && r.Lossy.MayLack(r.From)
+	branch = branch || r.Exceeded(n.ID, r.From) != nil
 	if (b.Keep && t.level >= placement.KeptDataLevel) || branch {
 		members := convert(r.Members, func(m placement.Member) placement.NodeID { return m.Node })
 		r.Lossy = &placement.LossyGrant{Token: placement.Token(token), From: r.From, Unchecked: members}
+	}
+	if t.level >= feature.Ceilings {
+		r.Ceilings = nextCeilings(old.Replication, &r, b, seals)
+		if !b.Unwritten || r.Written == nil || r.From == nil || r.From.Compare(*r.Written) < 0 {
+			r.Written = r.From
+		}
 	}
 	t.putOwner(&placement.Owner{
 		Chain: old.Chain, Node: n.ID, Incarnation: n.Incarnation, Token: placement.Token(token), Since: t.now,
@@ -125,6 +133,27 @@ func (t *tx) grantPrimary(b *GrantPrimary) Result {
 	}
 	t.recordOwner(placement.KindGrant, old.Chain, "", n.ID, why)
 	return Result{Chain: t.chain(b.Chain)}
+}
+
+// skipSealedTokens advances the counter beyond the tokens of seals. A file from another cluster may have a higher
+// one, and a stale copy of that file would then win every failover (docs/internals/rules.md#r12).
+func (t *tx) skipSealedTokens(seals []placement.Seal) {
+	for _, s := range seals {
+		if t.level >= feature.Ceilings && s.Position.Token < revisionMax/2 {
+			t.rev = max(t.rev, placement.Revision(s.Position.Token))
+		}
+	}
+}
+
+// nextCeilings returns the ceilings after the grant b, which has changed old into r.
+func nextCeilings(old, r *placement.Replication, b *GrantPrimary, seals []placement.Seal) []placement.Ceiling {
+	if c := old.Exceeded(b.Node, r.From); c != nil && !b.Keep { // another replica may have still more
+		return []placement.Ceiling{{Token: c.Token, At: *r.From, Nodes: c.Nodes}}
+	}
+	if r.Lossy != old.Lossy || r.From == nil { // a lossy grant keeps every copy that has other writes
+		return nil
+	}
+	return old.CeilingsAfter(seals, *r.From)
 }
 
 // mayGrantPrimary checks a grant of the chain whose ownership is o. The holder of the winner does not matter:

@@ -61,6 +61,23 @@ type replicationRecord struct {
 	Retained []placement.NodeID `cbor:"10,keyasint,omitempty"`
 
 	DirectTTL time.Duration `cbor:"11,keyasint,omitempty"`
+
+	Ceilings []ceilingRecord `cbor:"12,keyasint,omitempty"` // this and the following: level 15
+	Written  *positionRecord `cbor:"13,keyasint,omitempty"`
+}
+
+type ceilingRecord struct {
+	Token placement.Token    `cbor:"1,keyasint"`
+	At    positionRecord     `cbor:"2,keyasint"`
+	Nodes []placement.NodeID `cbor:"3,keyasint"`
+}
+
+func ceilingToRecord(c placement.Ceiling) ceilingRecord {
+	return ceilingRecord{c.Token, positionRecord(c.At), c.Nodes}
+}
+
+func (c ceilingRecord) ceiling() placement.Ceiling {
+	return placement.Ceiling{Token: c.Token, At: placement.Position(c.At), Nodes: c.Nodes}
 }
 
 type lossyGrantRecord struct {
@@ -85,7 +102,7 @@ func replicationToRecord(r *placement.Replication) *replicationRecord {
 	}
 	return &replicationRecord{
 		r.ID, r.Acks, members, r.Revision, r.Seal, r.Primary, (*positionRecord)(r.From), r.Doubted,
-		lossy, r.Retained, r.DirectTTL,
+		lossy, r.Retained, r.DirectTTL, convert(r.Ceilings, ceilingToRecord), (*positionRecord)(r.Written),
 	}
 }
 
@@ -101,6 +118,7 @@ func (r *replicationRecord) replication() *placement.Replication {
 		ID: r.ID, Acks: r.Acks, Members: convert(r.Members, func(m Member) placement.Member { return placement.Member(m) }),
 		Revision: r.Revision, Seal: r.Seal, Primary: r.Primary, From: (*placement.Position)(r.From), Doubted: r.Doubted,
 		Lossy: lossy, Retained: r.Retained, DirectTTL: r.DirectTTL,
+		Ceilings: convert(r.Ceilings, ceilingRecord.ceiling), Written: (*placement.Position)(r.Written),
 	}
 }
 

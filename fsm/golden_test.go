@@ -94,7 +94,7 @@ func samples() []Body {
 		&GrantChains{[]Grant{{"c1", 34}}}, &ReleaseChains{34, []WorkerRelease{{"c1", 27, true, 35}}},
 		&RevokeChains{[]Ownership{{"c1", 27}}}, &FreeChains{[]Ownership{{"c1", 27}}}, &UseKeys{"p", []Use{{"key", 34}}},
 		&SetBrake{"p", time.Minute, 36}, &ResumePools{"lineage"},
-		&GrantPrimary{"c1", "n1", 7, "n1:6379", 27, []Seal{{"n2", "n2:6379", 27, 37}}, true, true},
+		&GrantPrimary{"c1", "n1", 7, "n1:6379", 27, []Seal{{"n2", "n2:6379", 27, 37}}, true, true, true},
 		&ChangeMembers{"c1", 27, 38, []Member{{"n3", "n3:6379"}}, []placement.NodeID{"n2"}, []placement.NodeID{"n4"}},
 		new(RestoreChain(put)),
 		&RecordOutage{"n1", time.Minute, time.Second},
@@ -210,6 +210,20 @@ func TestGoldenLevel1Ops(t *testing.T) {
 		}
 		if diff := cmp.Diff(sampleBatch(body), got, cmp.Exporter(func(reflect.Type) bool { return true })); diff != "" {
 			t.Errorf("decoded golden bytes (-want +got):\n%s", diff)
+		}
+	}
+}
+
+// The same for the field that level 15 has added.
+func TestGoldenLevel14Ops(t *testing.T) {
+	for _, body := range samples() {
+		if b, ok := body.(*GrantPrimary); ok {
+			b.Unwritten = false
+			data, err := EncodeBatch(sampleBatch(b))
+			if err != nil {
+				t.Fatal(err)
+			}
+			golden(t, "level14-"+kindName(b), data)
 		}
 	}
 }
@@ -330,6 +344,7 @@ func withoutKeptData(body Body) bool {
 		b.Items[0].Origin = ""
 	case *GrantPrimary:
 		b.Keep = false
+		b.Unwritten = false
 	case *ChangeMembers:
 		b.Checked = nil
 	default:

@@ -15,10 +15,12 @@ type GrantPrimary struct {
 	Seal        placement.Token       `cbor:"5,keyasint"` // that the seals are for
 	Seals       []Seal                `cbor:"6,keyasint,omitempty"`
 	// AllowLoss grants the chain without that proof, and Node need not have a seal. Only an operator may
-	// set it, or the leader for a chain with 0 acks.
+	// set it, or the leader for a chain with 0 acks or with contradicting seals (docs/internals/rules.md#r12).
 	AllowLoss bool `cbor:"7,keyasint,omitempty"`
 	// Keep makes it a [placement.LossyGrant]. Level 12.
 	Keep bool `cbor:"8,keyasint,omitempty"`
+	// Unwritten says that the copy has no write that a client made under the last token. Level 15.
+	Unwritten bool `cbor:"9,keyasint,omitempty"`
 }
 
 // Seal is a [placement.Seal] in the log.

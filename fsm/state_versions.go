@@ -30,7 +30,7 @@ const (
 	VersionDeleted     VersionState = "deleted"     // the chain was deleted
 	VersionReplaced    VersionState = "replaced"    // an operator or a recovery chose another version
 	VersionUncommitted VersionState = "uncommitted" // an upload that was refused or never committed
-	VersionLeftBehind  VersionState = "left-behind" // an operator's grant chose another copy
+	VersionLeftBehind  VersionState = "left-behind" // a lossy grant chose another copy
 	VersionFound       VersionState = "found"       // a recovery found it, and it may be the newest
 	VersionOlder       VersionState = "older"       // not kept: its node deletes it when the chain has enough copies
 	VersionForeign     VersionState = "foreign"     // this cluster did not make it

@@ -33,8 +33,8 @@ func ParseDataID(id string) (prefix string, created Epoch) {
 // IsAsideID reports whether id is the result of [LossyGrant.AsideID].
 func IsAsideID(id string) bool { return strings.HasPrefix(id, asidePrefix+"-") }
 
-// LossyGrant is an operator's grant without proof. Other copies may have writes that its primary lacks
-// (docs/internals/rules.md#r10). It is immutable.
+// LossyGrant is an operator's grant without proof, or the leader's between seals that contradict each other.
+// Other copies may have writes that its primary lacks (docs/internals/rules.md#r10). It is immutable.
 type LossyGrant struct {
 	Token Token
 	From  *Position // of its primary; nil = none

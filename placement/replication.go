@@ -120,6 +120,11 @@ type Replication struct {
 	// DirectTTL is the longest that a direct renewal of the present or last token can last. It never shrinks
 	// before the next grant. 0 = that token gets none (docs/internals/rules.md#r11).
 	DirectTTL time.Duration
+
+	// These are of level 15 (docs/internals/rules.md#r12).
+
+	Ceilings []Ceiling // oldest first
+	Written  *Position // no client has written between it and From; nil = unknown
 }
 
 // Replication returns that of a chain. It is nil if the chain has no acks, or while the owner of a

@@ -16,6 +16,8 @@ type Standing struct {
 	Sealed Token
 	// Renewing says that a direct renewal by this sealed copy may not have run out (docs/internals/rules.md#r11).
 	Renewing bool
+	// Unwritten says that this sealed copy has led under the token of Position, and no client has written then.
+	Unwritten bool
 
 	Error string // why the last step failed or hangs; the other fields are then from before
 	// Checked is the token of the last [LossyGrant], once the copy has nothing that the grant left behind.

@@ -61,6 +61,7 @@ const (
 
 	GiveWay  = 15 // a copy that is kept after a crash gives way to a move that has no other target
 	Reverted = 15 // an inventory does not forget a deleted content that a revert is taking over
+	Ceilings = 15 // grants notice data that went back in time, or is from another cluster
 	OnlyVote = 15 // the successor of the only voter demotes it; the log is unchanged
 
 	Latest = 15 // the highest level in this table

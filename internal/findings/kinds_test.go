@@ -107,7 +107,7 @@ var kindRows = map[string][]kindRow{
 		{"scores-swing", "your scores empty and refill nodes, or pile most chains on one"},
 		{"chains-exposed", "all copies of a chain are in one zone or rack"},
 		{"data-unused", "nodes have other data under the id of a chain; a notice if that has content"},
-		{"copies-left-behind", "nodes keep copies that an operator's grant did not choose"},
+		{"copies-left-behind", "nodes keep copies that a grant did not choose, and that may have other writes"},
 		{"versions-found", "a node has a version that may be newer than what is served"},
 	},
 	api.SeverityNotice: {

@@ -64,7 +64,7 @@ func (r *report) members() {
 	r.leftBehind(&s.LeftBehind)
 }
 
-// leftBehind finds the copies that are kept after an operator's grant.
+// leftBehind finds the copies that are kept after a lossy grant.
 func (r *report) leftBehind(a *api.Affected) {
 	if len(a.Examples) == 0 {
 		return

@@ -47,12 +47,19 @@ func (x *pass) grant(c *placement.Chain, o *placement.Owner) {
 	case x.expectsMore(c, r) && x.before(since.Add(wait)):
 		return
 	}
+	g := x.chooseBranch(c, o, choice{best: best, seals: seals, reason: reason})
+	best = g.best
+	if best == nil {
+		return
+	}
 	if b := o.BackedOff(best.Node, x.Now); b != nil && x.before(o.Since.Add(b.RetryPause())) {
 		return // all candidates gave it up
 	}
-	op := grantOf(x.View, c.ID, best.Node, best.Address, seals)
-	op.AllowLoss = lossy
-	x.add(reason, op)
+	op := grantOf(x.View, c.ID, best.Node, best.Address, g.seals)
+	op.AllowLoss = lossy || !r.MayLead(best.Node, g.seals)
+	op.Keep = g.keep
+	op.Unwritten = g.unwritten
+	x.add(g.reason, op)
 	x.granted[best.Node]++
 	x.planner.noteGrant(o, best.Node, x.Now)
 }

@@ -102,6 +102,9 @@ type Copy struct {
 	seal placement.Token // it never again leads or follows under this token or a lower one
 	lead *primary        // nil = it does not act as the owner
 
+	firstWrite placement.Position // after its last promotion
+	served     placement.Token    // the last one under which it has let clients in
+
 	renewed time.Duration // when the last direct renewal that it has given runs out
 
 	running *call
@@ -177,6 +180,7 @@ func (c *Copy) want() (s holder.Step, ok bool) {
 		return c.keptStep(s)
 	case !c.runs: // an orphan is left alone, but not while it follows
 		return s, c.exists && c.last.Role != "" && !c.isSealed() && !c.isStopped()
+	case c.isAboveCeiling():
 	case c.mayFollow() && (c.isSealed() || c.err == nil && c.last.Role == holder.RoleReplica && c.last.Token == c.owner.Token):
 		s.Role = holder.RoleReplica
 		c.nameOwner(&s)
@@ -265,6 +269,9 @@ func (c *Copy) start(in Input, s holder.Step, a *Action) {
 	c.running = &call{Step: s, began: in.Now, locksOut: c.serving && !s.Serve}
 	c.exists = true
 	c.serving = c.serving || s.Serve
+	if s.Serve {
+		c.served = s.Token
+	}
 	c.followed = max(c.followed, s.Token)
 	a.reached(in.Now, in.Now+hangAfter)
 }
@@ -378,6 +385,7 @@ func (c *Copy) stand(now time.Duration) *placement.Standing {
 	s.SetsAside = c.keepsData && c.features.SetsAside()
 	if c.stated.Role == holder.RoleSealed && c.state.Role == holder.RoleSealed && !c.wasKilled() {
 		s.Sealed = c.stated.Seal
+		s.Unwritten = c.isUnwritten()
 	}
 	if c.lead != nil && c.stated.Role == holder.RolePrimary && c.state.Role == holder.RolePrimary {
 		c.lead.stand(c, s)

@@ -95,7 +95,7 @@ func (c *Copy) lossyGrant() *placement.LossyGrant {
 // mayDrop reports whether the copy is to be dropped, and known to be nothing that a grant has left behind.
 func (c *Copy) mayDrop() bool {
 	g := c.lossyGrant()
-	return c.drop && (g == nil || (c.isSealed() && !g.Follows(c.state.Position)))
+	return c.drop && !c.mayBeAboveCeiling() && (g == nil || (c.isSealed() && !g.Follows(c.state.Position)))
 }
 
 // isLeftBehind reports whether the copy must be kept before it is dropped or refilled. While no other
@@ -103,7 +103,7 @@ func (c *Copy) mayDrop() bool {
 func (c *Copy) isLeftBehind() bool {
 	g := c.lossyGrant()
 	switch {
-	case g == nil || !c.otherLeads():
+	case g == nil || !c.otherLeads() || c.isAboveCeiling():
 		return false
 	case !c.isSealed():
 		return c.drop && c.failsFor(failedAfter)

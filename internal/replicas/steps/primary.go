@@ -234,6 +234,7 @@ func (p *primary) measure(c *Copy, now time.Duration, offset uint64) {
 	p.alive = now
 	if p.mark == nil {
 		p.mark = &offset
+		c.firstWrite = placement.Position{Token: p.token, Offset: offset}
 	}
 	p.offsets.add(now, offset)
 	p.lags = nil

@@ -39,6 +39,11 @@ func (w *World) granted(op *fsm.GrantPrimary) {
 	if s := w.node(op.Node).server(holder.Replica{Chain: op.Chain, ID: o.Replication.ID}); s != nil {
 		h.logs[o.Token] = s.log
 	}
+	for _, s := range w.servers(op.Chain) { // no disk of this simulation goes back in time
+		if c := o.Replication.Exceeded(s.node.id, s.position()); c != nil && s.ID == o.Replication.ID {
+			w.fail("false alarm: node %s has chain %s at %v, above %+v", s.node.id, s.Chain, s.position(), *c)
+		}
+	}
 	if op.AllowLoss {
 		h.last = write{}
 		h.forgiven = o.Token

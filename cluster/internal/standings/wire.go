@@ -44,6 +44,7 @@ type record struct {
 	Unproven   *[2]uint64         `json:"unproven,omitempty"`
 	Vitals     vitalsRecord       `json:"vitals,omitzero"`
 	Renewing   bool               `json:"renewing,omitempty"`
+	Unwritten  bool               `json:"unwritten,omitempty"`
 }
 
 type lagRecord struct {
@@ -68,7 +69,7 @@ func recordOf(chain placement.ChainID, s *placement.Standing) record {
 	r := record{
 		Chain: chain, ID: s.ID, Address: s.Address, Sealed: s.Sealed, Error: s.Error, Leads: s.Leads, Serving: s.Serving,
 		Detached: s.Detached[:min(len(s.Detached), nodesMax)], DetachedAt: s.DetachedAt,
-		Checked: s.Checked, SetsAside: s.SetsAside, Renewing: s.Renewing,
+		Checked: s.Checked, SetsAside: s.SetsAside, Renewing: s.Renewing, Unwritten: s.Unwritten,
 	}
 	if err := placement.CheckText("address", s.Address); err != nil {
 		r.Address, r.Error = "", err.Error()
@@ -94,7 +95,7 @@ func (r *record) standing() *placement.Standing {
 	s := &placement.Standing{
 		ID: r.ID, Address: r.Address, Sealed: r.Sealed, Error: r.Error, Leads: r.Leads, Serving: r.Serving,
 		Detached: r.Detached, DetachedAt: r.DetachedAt, Checked: r.Checked, SetsAside: r.SetsAside,
-		Renewing: r.Renewing,
+		Renewing: r.Renewing, Unwritten: r.Unwritten,
 	}
 	if p := r.Position; p != nil {
 		s.Position = &placement.Position{Token: p[0], Offset: p[1]}
@@ -111,7 +112,7 @@ func (r *record) standing() *placement.Standing {
 
 // bytes returns a bound of the size of r in JSON, where a byte of free text may take six.
 func (r *record) bytes() int {
-	size := 336 + len(r.Chain) + len(r.ID) + 6*(len(r.Address)+len(r.Error))
+	size := 353 + len(r.Chain) + len(r.ID) + 6*(len(r.Address)+len(r.Error))
 	size += vitalsBytes + 6*len(r.Vitals.Warning)
 	for _, l := range r.Lags {
 		size += 72 + len(l.Node)

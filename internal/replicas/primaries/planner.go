@@ -60,6 +60,7 @@ func (p *Planner) Plan(in Input) Plan {
 			x.each(id, x.changeMembers)
 			x.each(id, x.watchStall)
 			x.each(id, x.watchSpace)
+			x.each(id, x.watchCeilings)
 		}
 		return true
 	})

@@ -75,6 +75,8 @@ type ReplicationStatus struct {
 	Busy Affected `json:"busy,omitzero" required:"false"`
 	// Warned are the chains about which an adapter has a warning.
 	Warned Affected `json:"warned,omitzero" required:"false"`
+	// Filling are the chains with a new copy that has been getting its data for 5 s or more.
+	Filling Affected `json:"filling,omitzero" required:"false"`
 
 	// Needed has the nodes that some chain cannot do without now, each with the first reason.
 	Needed map[string]string `json:"needed"`

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/holdfast-cluster/holdfast/internal/sys/volume"
 )
 
 // Between a sound volume and one that hangs lies a wide gap. When all disks become slow together, the replicas have
@@ -43,10 +45,10 @@ func (d *disk) check() error {
 		d.probes.Go(d.probe)
 	}
 	if d.running && time.Since(d.began) >= hangsAfter {
-		return fmt.Errorf("its volume hangs: a small write has taken over %v", hangsAfter)
+		return fmt.Errorf(volume.FaultPrefix+"hangs: a small write has taken over %v", hangsAfter)
 	}
 	if d.err != nil {
-		return fmt.Errorf("its volume takes no writes: %w", d.err)
+		return fmt.Errorf(volume.FaultPrefix+"takes no writes: %w", d.err)
 	}
 	return nil
 }

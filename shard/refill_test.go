@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/holdfast-cluster/holdfast/api"
 )
 
 // A store that trusts its reader loses nothing if the primary changes during a catch-up or a full copy.
@@ -32,6 +34,28 @@ func TestPrimaryChangesDuringReceive(t *testing.T) {
 			f.wantWhole(3, 200)
 		})
 	}
+}
+
+// Status shows how far a new copy is, and that is no warning.
+func TestProgressOfNewCopy(t *testing.T) {
+	withFleet(t, "", func(f *fleet) {
+		f.must(f.Client().PutChain(f.t.Context(), "s", api.Spec{Desired: new(2), Acks: new(1)}))
+		f.Settle()
+		f.must(nil, f.write("s", 200))
+		f.Advance(time.Second)
+		for i := range f.on {
+			f.on[i].perRow.Store(int64(100 * time.Millisecond))
+		}
+		f.create("s")
+		f.Advance(12 * time.Second)
+		f.wantFinding("MiB of about 3.")
+		status, _ := f.Client().Status(f.t.Context())
+		for _, finding := range status.Findings {
+			if finding.Severity != api.SeverityNotice {
+				t.Errorf("status has %+v", finding)
+			}
+		}
+	})
 }
 
 // Stores that cannot move with their directory, or pause while they read, still get their full copies.

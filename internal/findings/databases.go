@@ -5,6 +5,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/internal/replicas/unreplicated"
+	"github.com/holdfast-cluster/holdfast/internal/sys/volume"
 )
 
 // databases finds the trouble that adapters report about their servers.
@@ -20,6 +21,8 @@ func (r *report) databases() {
 		"Wait, or end the command on "+on(&s.Busy)+". A hand-over kills a primary that is still busy.")
 	r.affected(&s.Warned, api.SeverityWarning, "adapter-warning", "has a warning from its adapter",
 		"have a warning from their adapter", warningAdvice(&s.Warned))
+	r.affected(&s.Filling, api.SeverityNotice, "replica-filling", "is getting a new copy", "are getting a new copy",
+		"Wait for it.")
 }
 
 // warningAdvice says what to do about the warning that the finding quotes.
@@ -27,6 +30,9 @@ func warningAdvice(warned *api.Affected) string {
 	if strings.Contains(warned.Why, " warns: "+unreplicated.Prefix) {
 		return "A hand-over or failover loses what is not replicated. " +
 			"Drop it, or change an unlogged table with ALTER TABLE and SET LOGGED."
+	}
+	if strings.Contains(warned.Why, " warns: "+volume.FaultPrefix) {
+		return "Check the volume and the kernel's log on that node."
 	}
 	return "Read the adapter's log on " + list(warned.Nodes, "and") + "."
 }

@@ -115,6 +115,7 @@ var kindRows = map[string][]kindRow{
 		{"node-maintenance", "a node is in maintenance"},
 		{"worker-cordoned", "workers or their names are cordoned or drained"},
 		{"node-catching-up", "a node is getting a snapshot, or the entries that it lacks"},
+		{"replica-filling", "a new copy of a database has been getting its data for 5 s"},
 		{"lease-long", "the lease is longer than `lease_ttl`; with `--profile`, only if chains are owned"},
 		{"zone-quorum", "the loss of one of several zones would leave no majority of the voters"},
 		{"vote-kept", "a node with `--voter=false` has found no standby for its vote"},

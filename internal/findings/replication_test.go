@@ -21,8 +21,9 @@ func replicationExamples() []example {
 				NotApplying: one("n2 has stopped applying at offset 50 of 100", "n2"),
 				Busy:        one("n1 has been busy with a slow command for 12s", "n1"),
 				Warned:      one("n3 warns: fsync was off, and is on again", "n3"),
+				Filling:     one("n3 has 1.0 MiB of about 4.0 MiB", "n3"),
 			}
-		}, "volume-full replica-not-applying database-busy adapter-warning"},
+		}, "volume-full replica-not-applying database-busy adapter-warning replica-filling"},
 		{"seals are missing, and a service", 3, func(in *Input, s *api.ClusterStatus) {
 			s.Owned.Vacant = 2
 			s.Replication = &api.ReplicationStatus{Sealing: one("it waits for the seal of n1 (unreachable), n2 (unreachable)", "n1", "n2")}

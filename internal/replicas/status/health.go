@@ -8,12 +8,16 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/internal/replicas/unreplicated"
+	"github.com/holdfast-cluster/holdfast/internal/sys/volume"
 	"github.com/holdfast-cluster/holdfast/internal/text/units"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 // busyLong is how long a server may be busy before the status reports it.
 const busyLong = 10 * time.Second
+
+// fillingLong is how long a new copy may take before the status shows its progress.
+const fillingLong = 5 * time.Second
 
 // LossFormat takes a chain, the node of its primary, and what only that primary has.
 const LossFormat = "chain %s loses its primary on node %s, and with it what is not replicated: %s"
@@ -44,7 +48,7 @@ func whyNotApplying(s *placement.Standing) string {
 }
 
 func whyBusy(s *placement.Standing) string {
-	if s.Vitals.Busy == 0 {
+	if s.Vitals.Busy == 0 || strings.HasPrefix(s.Vitals.Warning, volume.FaultPrefix) {
 		return ""
 	}
 	return "has been busy with a slow command for " + span(s.Vitals.Busy)
@@ -103,6 +107,25 @@ func (s *Survey) addHealth(c *Chain) {
 	c.addWhere(&s.Status.NotApplying, whyNotApplying)
 	c.addWhere(&s.Status.Busy, whyLongBusy)
 	c.addWhere(&s.Status.Warned, whyWarned)
+}
+
+// addFilling counts the chain if a new copy has long been getting its data.
+func (s *Survey) addFilling(c *Chain) {
+	for i := range c.Moves {
+		m := &c.Moves[i]
+		to := c.fresh(m.To)
+		primary := c.leading()
+		if !c.filling(m.To) || c.known.Now.Sub(m.Opened) < fillingLong || to == nil || primary == nil {
+			continue
+		}
+		has := to.Vitals.SizeBytes
+		all := primary.Vitals.SizeBytes
+		if to.Vitals.Progress > 0 && has != nil && all != nil {
+			why := fmt.Sprintf("%s has %s of about %s", m.To, units.FormatSize(int64(*has)), units.FormatSize(int64(*all)))
+			add(&s.Status.Filling, c, why, m.To)
+			return
+		}
+	}
 }
 
 // addWhere counts the chain if why says something about one of its copies.

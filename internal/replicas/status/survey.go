@@ -38,6 +38,7 @@ func (k Known) Survey(v *placement.View, chains []placement.ChainID) Survey {
 			s.addChain(c)
 			s.addMembers(c)
 			s.addHealth(c)
+			s.addFilling(c)
 		}
 	}
 	return s

@@ -75,6 +75,8 @@ type Driver struct {
 	answered time.Duration // when the adapter was last known to answer
 	heldErr  error
 	stopped  bool
+
+	downIsNew bool // down has changed since the last look
 }
 
 // run is what the driver keeps beside a copy.
@@ -185,6 +187,7 @@ func (d *Driver) noteDown() (changed bool) {
 		d.answered = d.cfg.Awake()
 	}
 	changed, d.down = down != d.down, down
+	d.downIsNew = d.downIsNew || changed
 	return changed
 }
 
@@ -205,12 +208,16 @@ func (d *Driver) Check() error {
 	return fmt.Errorf("the adapter has not answered for %v; see the agent's log", silence)
 }
 
-// look advances all copies with the present state.
+// look passes the present state to the set, and advances the copies that it affects.
 func (d *Driver) look() (*fsm.View, placement.Incarnation) {
 	view, process := d.cfg.Node.State()
 	d.set.Features = d.features()
-	d.set.See(view, process)
-	for _, c := range d.set.Copies() {
+	affected := d.set.See(view, process)
+	if d.downIsNew {
+		d.downIsNew = false
+		affected = d.set.Copies()
+	}
+	for _, c := range affected {
 		d.advance(c)
 	}
 	chans.Signal(d.reports)

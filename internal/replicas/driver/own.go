@@ -59,6 +59,7 @@ func (d *Driver) update(c *steps.Copy, own *ownership, change func(*run)) {
 	if r := d.runs[c]; r != nil && r.own == own {
 		change(r)
 		d.look() // the state names the successor
+		d.advance(c)
 	}
 }
 

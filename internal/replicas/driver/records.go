@@ -9,11 +9,16 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/holder"
+	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 // recordRetry is the pause after the disk has refused a record.
 const recordRetry = 10 * time.Second
+
+// recordPause is the pause between two checks of all records, for each copy. So the checks take the same small share
+// of the time however many copies the node has.
+const recordPause = 500 * time.Microsecond
 
 // Record is the last spec that a node has seen for one of its copies. It outlives the log, so that an adopted
 // chain gets its spec back (docs/internals/rules.md#r9). Its JSON is stored and sent.
@@ -85,6 +90,7 @@ func (d *Driver) Record(ctx context.Context, files Files) {
 			looked = nil
 			retry = time.After(recordRetry)
 		}
+		_ = sleep.For(ctx, time.Duration(len(wanted))*recordPause) // the next check notices the end
 	}
 }
 

@@ -23,9 +23,10 @@ type Set struct {
 	node   placement.NodeID
 	copies []*Copy // sorted by chain and ID
 
-	view    *fsm.View
-	current bool
-	tasks   placement.Tasks
+	view     *fsm.View
+	current  bool
+	features holder.Features // that the copies know
+	tasks    placement.Tasks // only for chainsWithOtherData
 }
 
 // history is what a Set remembers of a copy.
@@ -39,6 +40,8 @@ type history struct {
 	found    bool            // it had data before this process
 	followed placement.Token // the last one under which this process has let it lead or follow
 	setAside string          // the ID under which a step has set it aside, until the set has that copy
+
+	informed bool // it knows the last change of its chain
 }
 
 // NewSet returns the set of a process that has started. held is what the adapter has listed.
@@ -93,36 +96,114 @@ func (s *Set) Of(chain placement.ChainID) *Copy {
 //
 // The entry that announces a process was appended after its start. So a state that has the incarnation
 // also has every seal that an earlier process gave (docs/internals/rules.md#r4).
-func (s *Set) See(v *fsm.View, process placement.Incarnation) {
+//
+// See returns the copies that may have something new to do, in order. The others need no [Copy.Advance].
+func (s *Set) See(v *fsm.View, process placement.Incarnation) (affected []*Copy) {
 	if s.view != nil && v.Index < s.view.Index {
 		v = s.view // raft is replaying its log
 	}
+	changed, known := changedChains(s.view, v)
 	if v != s.view {
-		s.view, s.tasks = v, v.Tasks(s.node)
+		s.view = v
+		others := s.chainsWithOtherData()
+		s.tasks = v.TasksFor(s.node, others)
+		changed = append(changed, others...) // the state does not announce its verdicts on such data
 	}
-	s.current = process != 0 && s.tasks.Incarnation == process
+	current := process != 0 && s.tasks.Incarnation == process
+	all := !known || current != s.current || s.Features != s.features
+	s.current = current
+	s.features = s.Features
 	s.addAsides()
-	need := func(chain placement.ChainID) bool {
-		if r := v.Replication(chain); r != nil {
-			s.add(holder.Replica{Chain: chain, ID: r.ID})
+	if all {
+		need := func(chain placement.ChainID) bool {
+			s.addNeeded(chain)
+			return true
 		}
-		return true
-	}
-	if s.current {
 		v.ChainsOn(s.node, func(c *placement.Chain, _ *placement.Holder) bool { return need(c.ID) })
 		v.OwnedOn(s.node).Ascend("", func(chain placement.ChainID, _ struct{}) bool { return need(chain) })
 	}
-	for _, c := range s.copies {
-		s.inform(c)
+	for _, chain := range changed {
+		if _, owns := v.OwnedOn(s.node).Get(chain); owns || v.Holds(s.node, chain) {
+			s.addNeeded(chain)
+		}
+		for _, c := range s.named(chain) {
+			c.informed = false
+		}
 	}
 	for _, c := range s.copies {
+		if all || !c.informed || !c.isSteady() {
+			s.inform(c)
+			c.informed = true
+			affected = append(affected, c)
+		}
+	}
+	for _, c := range affected {
 		if c.runs && !c.exists {
 			s.makeWay(c)
 		}
 	}
-	s.copies = slices.DeleteFunc(s.copies, func(c *Copy) bool {
-		return !c.exists && !c.runs && c.epoch == 0 && c.lead == nil && c.standing == nil
+	if slices.ContainsFunc(affected, (*Copy).isUnused) {
+		s.copies = slices.DeleteFunc(s.copies, (*Copy).isUnused)
+	}
+	return slices.DeleteFunc(affected, (*Copy).isUnused)
+}
+
+// changedChains returns the chains that have changed between two states. known is false if more than that may have
+// changed for a copy. before may be nil.
+func changedChains(before, v *fsm.View) (chains []placement.ChainID, known bool) {
+	if v == before {
+		return nil, true
+	}
+	if before == nil || v.Lineage != before.Lineage || v.Revision == before.Revision ||
+		v.FeatureLevel != before.FeatureLevel || v.LeaseTTL() != before.LeaseTTL() {
+		return nil, false
+	}
+	known = true
+	complete := v.ChangedSince(before.Revision, func(c fsm.Change) bool {
+		switch c.Kind {
+		case fsm.ChangeChain, fsm.ChangeSize, fsm.ChangeVersions:
+			chains = append(chains, placement.ChainID(c.ID))
+		case fsm.ChangeDecision, fsm.ChangeLoad:
+		default:
+			known = false
+		}
+		return known
 	})
+	return chains, known && complete
+}
+
+// isSteady reports whether only a change that [changedChains] finds can give the copy something new to do. The state
+// does not announce the progress of a move, and it knows nothing of a lease that is renewed late. A copy that comes,
+// goes or is recovered also depends on other copies.
+func (c *Copy) isSteady() bool {
+	if c.epoch == 0 || !c.exists || !c.runs || c.drop {
+		return false
+	}
+	r, p := c.owner.Replication, c.lead
+	awaitsLease := p != nil && p.phase == leading && p.proven && !p.serve
+	return len(c.chain.Moves) == 0 && r.Lossy == nil && !r.Doubted && !awaitsLease
+}
+
+// isUnused reports whether the set can forget the copy.
+func (c *Copy) isUnused() bool {
+	return !c.exists && !c.runs && c.epoch == 0 && c.lead == nil && c.standing == nil
+}
+
+// addNeeded adds the copy of a chain that the node holds or owns, if that is a database.
+func (s *Set) addNeeded(chain placement.ChainID) {
+	if r := s.view.Replication(chain); r != nil && s.current {
+		s.add(holder.Replica{Chain: chain, ID: r.ID})
+	}
+}
+
+// chainsWithOtherData returns the chains of which the node has kept or unlisted data, some of them twice.
+func (s *Set) chainsWithOtherData() []placement.ChainID {
+	chains := slices.Clone(s.view.KeptOn(s.node))
+	s.view.UnlistedCopies(s.node, func(u fsm.UnlistedCopy) bool {
+		chains = append(chains, u.Chain)
+		return true
+	})
+	return chains
 }
 
 // inform tells a copy what the state says about it.

@@ -39,6 +39,8 @@ type Planner struct {
 
 	stalls map[placement.ChainID]stall
 	blank  map[copyOn]placement.Time // since when these copies outside of S have had no position
+
+	nextFull placement.Time // before which no pass reads the standings of all chains
 }
 
 // copyOn names the copy of a chain on a node.
@@ -54,19 +56,54 @@ func (p *Planner) Plan(in Input) Plan {
 	p.forgetMisses(in.Now)
 	p.forgetStalls(in.View)
 	x := pass{Input: in, planner: p, granted: map[placement.NodeID]int{}, blank: map[copyOn]placement.Time{}}
-	x.each("", x.grant)
+	x.each("", func(c *placement.Chain, o *placement.Owner) {
+		// Many new chains may wait for their copies, and cannot have enough seals until then.
+		if len(o.Replication.Members) > 0 || len(c.Holders) > o.Replication.Acks {
+			x.grant(c, o)
+		}
+	})
+	x.all = in.Now >= p.nextFull
 	view.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
 		if !x.plan.More && n.HasAdapter() {
-			x.each(id, x.changeMembers)
-			x.each(id, x.watchStall)
-			x.each(id, x.watchSpace)
+			x.each(id, x.watch)
 		}
 		return true
 	})
 	if !x.plan.More {
 		p.blank = x.blank
+		if x.all {
+			p.nextFull = in.Now.Add(min(time.Duration(x.watched/fullPassChains)*fullPassPause, fullPassPauseMax))
+		}
 	}
 	return x.plan
+}
+
+// A plan follows each change of any chain, and reading all standings each time would take quadratic time. So after a
+// pass that has read them all, the next such pass waits fullPassPause for every fullPassChains chains. With fewer
+// chains, it does not wait. Vacant chains never wait, nor do those that gain or lose a copy.
+const (
+	fullPassChains   = 100
+	fullPassPause    = 25 * time.Millisecond
+	fullPassPauseMax = 500 * time.Millisecond
+)
+
+// watch plans for a chain that has a primary.
+func (x *pass) watch(c *placement.Chain, o *placement.Owner) {
+	if !x.all && hasWantedMembers(c, o.Replication) && x.before(x.planner.nextFull) {
+		return
+	}
+	x.watched++
+	for _, check := range [...]func(*placement.Chain, *placement.Owner){x.changeMembers, x.watchStall, x.watchSpace} {
+		if !x.plan.More {
+			check(c, o)
+		}
+	}
+}
+
+// hasWantedMembers reports whether no copy of c has to enter or leave S, or to be checked after a lossy grant.
+func hasWantedMembers(c *placement.Chain, r *placement.Replication) bool {
+	unwanted := func(m placement.Member) bool { return !c.Wanted(m.Node) }
+	return r.Lossy == nil && len(r.Members) == len(c.Holders) && !slices.ContainsFunc(r.Members, unwanted)
 }
 
 // pass is one call of [Planner.Plan].
@@ -77,6 +114,8 @@ type pass struct {
 	bytes   int                       // of plan.Ops, at most
 	granted map[placement.NodeID]int  // by this plan
 	blank   map[copyOn]placement.Time // for the next plan
+	all     bool                      // it reads the standings of all chains
+	watched int                       // chains with a primary whose standings it has read
 }
 
 // each visits the chains with acks that a node owns, or with "" the vacant ones, until the plan is full.

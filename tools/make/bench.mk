@@ -53,6 +53,9 @@ bench-scale: ## simulate 300 nodes with owners, and 150 with adapters
 
 ## NODES=n is another size. RUN=owners or RUN=adapters runs only those.
 
+bench-many-shards: ## measure what a shard of examples/shards costs among 100 and 1,000 (Linux)
+	$(GO) test -C e2e -tags $(TAGS),e2e -count=$(COUNT) -timeout 0 -run '^$$' -bench 'ManyShards/$(BENCH)' -benchtime 1x
+
 bench-handovers: ## count and time hand-overs in simulated pools of up to 10,000 workers
 	$(GO) test -tags $(TAGS) ./internal/pools/leases -large -v -run 'RollingUpdate|ManyStart' -bench Leader -benchtime 300x
 

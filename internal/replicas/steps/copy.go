@@ -127,8 +127,8 @@ type Copy struct {
 	standing *placement.Standing
 }
 
-// Advance returns what to do now. Call it after [Set.See] and [Copy.Done], when the input changes, and at
-// [Action].Wake.
+// Advance returns what to do now. Call it when [Set.See] returns the copy, after [Copy.Done], when the input
+// changes, and at [Action].Wake.
 func (c *Copy) Advance(in Input) Action {
 	if in.Down || c.down {
 		c.failing = in.Now // failures say nothing about this copy

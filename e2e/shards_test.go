@@ -26,6 +26,8 @@ import (
 type shardsService struct {
 	t       *testing.T
 	command []string
+	data    string
+	secrets string
 	serve   int // the port of node 1
 	nodes   map[string]*procs.Process
 	cluster *client.Client
@@ -39,11 +41,7 @@ type shardsService struct {
 // Under writers, an eviction, a drain and a killed leader lose no acknowledged write of examples/shards. No request
 // fails in the first two.
 func TestShardsExample(t *testing.T) {
-	program := filepath.Join(t.TempDir(), "shards")
-	build := exec.Command("go", "build", "-C", "../examples/shards", "-tags", "hashicorpmetrics", "-o", program, ".")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	program := buildShards(t, "..")
 	for _, copies := range []string{"1", "3"} {
 		t.Run("copies="+copies, func(t *testing.T) {
 			s := startShards(t, program, copies)
@@ -54,11 +52,23 @@ func TestShardsExample(t *testing.T) {
 	}
 }
 
+// buildShards builds the example of a source tree.
+func buildShards(t *testing.T, tree string) string {
+	program := filepath.Join(t.TempDir(), "shards")
+	dir := filepath.Join(tree, "examples/shards")
+	build := exec.Command("go", "build", "-C", dir, "-tags", "hashicorpmetrics", "-o", program, ".")
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	return program
+}
+
 func startShards(t *testing.T, program, copies string) *shardsService {
 	port := ports(12)
 	s := &shardsService{t: t, serve: port + 8, nodes: map[string]*procs.Process{}, web: http.Client{Timeout: time.Minute}}
+	s.data = t.TempDir()
 	s.command = []string{
-		program, "-data", t.TempDir(), "-copies", copies, "-port", strconv.Itoa(port), "-serve", strconv.Itoa(s.serve),
+		program, "-data", s.data, "-copies", copies, "-port", strconv.Itoa(port), "-serve", strconv.Itoa(s.serve),
 	}
 	var addresses []string
 	for i := range 3 {
@@ -76,6 +86,7 @@ func startShards(t *testing.T, program, copies string) *shardsService {
 func (s *shardsService) start(node string) {
 	cmd := procs.Command("", s.command...)
 	cmd.Args = append(cmd.Args, "-node", node[1:])
+	cmd.Env = append(cmd.Environ(), "SHARDS_SECRETS="+s.secrets)
 	if node == "n4" {
 		cmd.Args = append(cmd.Args, "-disk", "fast")
 	}

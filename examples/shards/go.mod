@@ -3,6 +3,7 @@ module example.com/shards
 go 1.26.0
 
 require (
+	github.com/anishathalye/porcupine v1.3.1
 	github.com/holdfast-cluster/holdfast v0.0.0
 	go.etcd.io/bbolt v1.5.0
 )

@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 
@@ -16,11 +17,11 @@ var slots = route.Slots("kv", 4)
 
 func shardOf(r *http.Request) string { return slots.Chain(r.PathValue("key")) }
 
-// get and put run only on the primary of the key's shard. They answer after [shard.Use] has returned, and so after a
+// The handlers run only on the primary of the key's shard. They answer after [shard.Use] has returned, and so after a
 // replica has the value.
 func get(w http.ResponseWriter, r *http.Request) {
 	var value []byte
-	err := shard.Use(r.Context(), func(s *store) (err error) {
+	err := use(r, (*file).read, func(s *store) (err error) {
 		value, err = s.get(r.PathValue("key"))
 		return err
 	})
@@ -33,8 +34,30 @@ func put(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	err = shard.Use(r.Context(), func(s *store) error { return s.put(r.PathValue("key"), value) })
+	err = use(r, (*file).write, func(s *store) error { return s.put(r.PathValue("key"), value) })
 	answer(w, nil, err)
+}
+
+func (s *service) delete(w http.ResponseWriter, r *http.Request) {
+	if s.format < formatFiles {
+		http.Error(w, "to delete keys, start all nodes with -format 2", http.StatusMethodNotAllowed)
+		return
+	}
+	err := use(r, (*file).write, func(s *store) error { return s.delete(r.PathValue("key")) })
+	answer(w, nil, err)
+}
+
+// use calls do with the store of the request's shard. access is [file.read] or [file.write].
+func use(r *http.Request, access func(*file, func(*store) error) error, do func(*store) error) error {
+	var used *file
+	err := shard.Use(r.Context(), func(f *file) error {
+		used = f
+		return access(f, do)
+	})
+	if used != nil && used.lost.Load() { // its position is zero, so Use has not waited for a replica
+		return fmt.Errorf("%w: %w", shard.ErrUnconfirmed, errDamaged)
+	}
+	return err
 }
 
 func answer(w http.ResponseWriter, value []byte, err error) {

@@ -14,6 +14,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"sync"
 	"syscall"
 
@@ -25,23 +26,23 @@ import (
 const founders = 3
 
 var (
-	number = flag.Int("node", 0, "run only the node with this `number` (default: the nodes 1, 2 and 3)")
-	data   = flag.String("data", "data", "`directory` with the data of all nodes")
-	port   = flag.Int("port", 7400, "first `port` of the Holdfast nodes, which take two each")
-	serve  = flag.Int("serve", 8001, "`port` at which node 1 serves keys; the other nodes take the next ones")
-	copies = flag.Int("copies", 3, "`number` of copies of each shard, in a new cluster")
-	disk   = flag.String("disk", "slow", "the node's `kind` of disk: slow or fast")
+	number   = flag.Int("node", 0, "run only the node with this `number` (default: the nodes 1, 2 and 3)")
+	data     = flag.String("data", "data", "`directory` with the data of all nodes")
+	port     = flag.Int("port", 7400, "first `port` of the Holdfast nodes, which take two each")
+	serve    = flag.Int("serve", 8001, "`port` at which node 1 serves keys; the other nodes take the next ones")
+	copies   = flag.Int("copies", 3, "`number` of copies of each shard, in a new cluster")
+	disk     = flag.String("disk", "slow", "the node's `kind` of disk: slow or fast")
+	format   = flag.Int("format", formatStream, "1 works beside nodes of 0.5.0; 2 adds deletes and file copies")
+	saveTo   = flag.String("save", "", "save all keys of the running service to this `file`, and exit")
+	loadFrom = flag.String("load", "", "write the keys of this saved `file` to the running service, and exit")
 )
 
 func main() {
 	flag.Parse()
-	if flag.NArg() > 0 || *number < 0 || *copies < 1 || (*disk != "slow" && *disk != "fast") {
+	known := (*disk == "slow" || *disk == "fast") && (*format == formatStream || *format == formatFiles)
+	if flag.NArg() > 0 || *number < 0 || *copies < 1 || !known || (*saveTo != "" && *loadFrom != "") {
 		flag.Usage()
 		os.Exit(2)
-	}
-	run := runNode
-	if *number == 0 {
-		run = runFounders
 	}
 	ctx, _ := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	if err := run(ctx); err != nil {
@@ -49,8 +50,25 @@ func main() {
 	}
 }
 
+func run(ctx context.Context) error {
+	var secrets []string
+	if list := os.Getenv("SHARDS_SECRETS"); list != "" { // every user of the machine could read a flag
+		secrets = strings.Split(list, ",")
+	}
+	running := remote{url: fmt.Sprint("http://127.0.0.1:", *serve), secrets: secrets}
+	switch {
+	case *saveTo != "":
+		return running.save(ctx, *saveTo)
+	case *loadFrom != "":
+		return running.load(ctx, *loadFrom)
+	case *number == 0:
+		return runFounders(ctx)
+	}
+	return runNode(ctx, secrets)
+}
+
 // runNode runs one node and its service, until ctx ends or one of them fails.
-func runNode(ctx context.Context) error {
+func runNode(ctx context.Context, secrets []string) error {
 	local := func(port int) string { return fmt.Sprint("127.0.0.1:", port) }
 	name := fmt.Sprint("n", *number)
 	index := *number - 1
@@ -69,7 +87,13 @@ func runNode(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s := &service{dir: filepath.Join(*data, name, "shards"), copies: *copies, listener: listener}
+	s := &service{
+		dir:      filepath.Join(*data, name, "shards"),
+		copies:   *copies,
+		format:   *format,
+		secrets:  secrets,
+		listener: listener,
+	}
 	if err := s.configure(&cfg); err != nil {
 		return err
 	}

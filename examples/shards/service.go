@@ -20,7 +20,9 @@ import (
 // runs on a real machine, and on a simulated one in the test.
 type service struct {
 	dir       string
-	copies    int // of each shard, if this node creates them
+	copies    int      // of each shard, if this node creates them
+	format    int      // what this node sends to others
+	secrets   []string // see shard.Config
 	listener  net.Listener
 	transport http.RoundTripper // to other nodes; nil = the default
 
@@ -33,7 +35,8 @@ func (s *service) configure(cfg *agent.Config) (err error) {
 		Node:      cfg.Node,
 		Dir:       s.dir,
 		Address:   s.listener.Addr().String(),
-		Open:      openStore,
+		Open:      s.openFile,
+		Secrets:   s.secrets,
 		Transport: s.transport,
 	})
 	cfg.Adapter = s.shards
@@ -59,6 +62,8 @@ func (s *service) serve(ctx context.Context, node *agent.Agent, cluster *client.
 	mux := http.NewServeMux()
 	mux.Handle("GET /keys/{key}", primaries.Forward(shardOf, loads.count(get)))
 	mux.Handle("PUT /keys/{key}", primaries.Forward(shardOf, loads.count(put)))
+	mux.Handle("DELETE /keys/{key}", primaries.Forward(shardOf, loads.count(s.delete)))
+	mux.Handle("GET /shards/{shard}", primaries.Forward(shardInPath, http.HandlerFunc(s.list)))
 	mux.Handle(shard.Path, s.shards)
 	server := &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second}
 	defer server.Close()

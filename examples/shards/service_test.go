@@ -17,14 +17,19 @@ import (
 	"github.com/holdfast-cluster/holdfast/testcluster"
 )
 
-var seeds = flag.Int64("seeds", 2, "how many seeds to try")
+var (
+	firstSeed = flag.Int64("seed", 0, "the first seed")
+	seeds     = flag.Int64("seeds", 2, "how many seeds to try")
+)
 
-// Every acknowledged write can be read through every node, at once and in the end, while nodes fail and shards move.
+// While nodes fail and shards move, no acknowledged key is lost, and reads, overwrites and deletes are linearizable.
 func TestNoWriteIsLost(t *testing.T) {
-	for seed := range *seeds {
+	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			t.Parallel()
-			synctest.Test(t, func(t *testing.T) { writeDuringFaults(t, seed) })
+			var h history
+			synctest.Test(t, func(t *testing.T) { writeDuringFaults(t, seed, &h) })
+			h.check(t)
 		})
 	}
 }
@@ -35,17 +40,22 @@ func simulated(ctx context.Context, h *testcluster.Host) error {
 	if err != nil {
 		return err
 	}
-	s := &service{dir: h.Dir, copies: 3, listener: listener, transport: &http.Transport{DialContext: h.Dial}}
+	s := &service{
+		dir: h.Dir, copies: 3, format: formatFiles, secrets: []string{"secret"},
+		listener: listener, transport: &http.Transport{DialContext: h.Dial},
+	}
 	if err := s.configure(&h.Config); err != nil {
 		return err
 	}
 	return s.serve(ctx, h.Start(), h.Client())
 }
 
-func writeDuringFaults(t *testing.T, seed int64) {
-	c := testcluster.Start(t, testcluster.Options{Nodes: 4, Seed: seed, Service: simulated})
+// asker sends a request for a key. The status is 0 if there is no answer.
+type asker func(method, key, body string) (status int, value string)
+
+func askAnyNode(c *testcluster.Cluster) asker {
 	web := &http.Client{Transport: &http.Transport{DialContext: c.Dial}, Timeout: 2 * time.Second}
-	ask := func(method, key, body string) (status int, value string) {
+	return func(method, key, body string) (status int, value string) {
 		node := 1 + rand.IntN(c.Len())
 		req, _ := http.NewRequest(method, fmt.Sprintf("http://n%d/keys/%s", node, key), strings.NewReader(body))
 		resp, err := web.Do(req)
@@ -53,9 +63,17 @@ func writeDuringFaults(t *testing.T, seed int64) {
 			return 0, err.Error()
 		}
 		defer resp.Body.Close()
-		text, _ := io.ReadAll(resp.Body)
+		text, err := io.ReadAll(resp.Body)
+		if err != nil {
+			return 0, err.Error()
+		}
 		return resp.StatusCode, string(text)
 	}
+}
+
+func writeDuringFaults(t *testing.T, seed int64, h *history) {
+	c := testcluster.Start(t, testcluster.Options{Nodes: 4, Seed: seed, Service: simulated})
+	ask := askAnyNode(c)
 	var writers sync.WaitGroup
 	var acknowledged sync.Map
 	write := func(key string) {
@@ -70,6 +88,10 @@ func writeDuringFaults(t *testing.T, seed int64) {
 	writers.Go(func() {
 		for n := 0; sleep(writing, 100*time.Millisecond); n++ {
 			writers.Go(func() { write(strconv.Itoa(n)) })
+			// The key changes, because many writes with unknown outcomes would make its history too hard to check.
+			method := []string{"GET", "GET", "PUT", "PUT", "DELETE"}[rand.IntN(5)]
+			key := fmt.Sprint("shared", n/15+rand.IntN(12))
+			writers.Go(func() { h.record(ask, method, key, strconv.Itoa(n)) })
 		}
 	})
 	evict := func(node int) (end func()) {
@@ -86,6 +108,7 @@ func writeDuringFaults(t *testing.T, seed int64) {
 	c.Heal()
 	c.RandomFaults(testcluster.Faults{Custom: map[string]func(int) func(){"evict": evict}, Ended: stop})
 	writers.Wait()
+	h.readAll(t, ask)
 	for key := range acknowledged.Range {
 		if status, value := ask("GET", key.(string), ""); value != key {
 			t.Fatalf("the acknowledged key %s is lost: %d %s", key, status, value)

@@ -18,6 +18,7 @@ import (
 // TestStore uses stores as a [shard.Set] does, and returns an error that describes the first mistake. It makes a few
 // hundred writes. It tries overwrites and deletes, full and partial copies, a Send during writes, transfers that
 // fail, a crash, a reopen in a moved directory, changes of the primary, and a copy that was ahead.
+// So a store must keep all its data in its directory, and a Receive since 0 must replace any data that it has.
 //
 // The stores are created below dir, which must exist. open is your [shard.Config].Open, and returns an S. The other
 // functions do what your requests do inside [shard.Use], and may be called concurrently:
@@ -126,8 +127,13 @@ func (t *tester[S]) testFailover() {
 	t.write(third, 4, t.newValue())
 	t.catchUp(second, third)
 
+	t.doing = "a copy that was ahead gets a Receive since 0, which must replace all data"
+	check("Receive", old.store.Receive(bytes.NewReader(t.send(third, 0)), 0))
+	t.expect(old, third.at)
+	t.write(third, 3, t.newValue())
+
 	refilled := t.fullCopy(third)
-	t.doing = "replacing a copy that was ahead (keep nothing outside the directory)"
+	t.doing = "replacing the directory of a copy (keep nothing outside the directory)"
 	t.close(old)
 	check("remove the directory", os.RemoveAll(old.dir))
 	t.reopen(refilled, old.dir)

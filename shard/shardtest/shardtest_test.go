@@ -36,6 +36,7 @@ func TestVerdicts(t *testing.T) {
 		"saves beside its directory":   "moved directory",
 		"forgets received offsets":     "sends on the changes",
 		"full copies lack markers":     "were in its full copy",
+		"merges a full copy":           "a copy that was ahead",
 		"reads its data late":          "one moment",
 		"locks during Send":            "hold no lock",
 		"receives in place":            "one transaction",
@@ -51,9 +52,8 @@ func TestVerdicts(t *testing.T) {
 				}
 				open := func(dir string) (shard.Store, error) { return openStore(dir, trait) }
 				err := shardtest.TestStore(t.TempDir(), open, (*store).get, (*store).put, remove)
-				t.Log(err)
 				if (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
-					t.Errorf("want %q", want)
+					t.Errorf("got %v, want %q", err, want)
 				}
 			})
 		})
@@ -192,6 +192,9 @@ func (s *store) Send(w io.Writer, since uint64) error {
 func (s *store) Receive(r io.Reader, since uint64) error {
 	defer s.lock()()
 	in := gob.NewDecoder(r)
+	if since == 0 && s.trait != "merges a full copy" {
+		clear(s.Rows)
+	}
 	if s.trait == "sends its file" && since == 0 {
 		return errors.Join(in.Decode(s), s.save())
 	}

@@ -17,6 +17,10 @@ e2e: build builds libraries ## test the built binary with real processes, socket
 e2e-unreleased: $(OLD_BINS) ## upgrade from unreleased levels, and write their missing test data
 	HOLDFAST_UNRELEASED=1 $(MAKE) e2e RUN='OldData|UpgradeFromLevel'
 
+shards-upgrade: ## upgrade examples/shards from 0.5.0 while clients write
+	HOLDFAST_SHARDS_FROM=$(word 5,$(RELEASED)) \
+		$(GO) test -C e2e -tags $(TAGS),e2e -count=$(COUNT) -timeout 1h -v -run '^TestShardsUpgrade$$'
+
 runbooks: build ## follow each runbook while clients write
 	@$(call needs,pg_createcluster)
 	HOLDFAST_BIN=$(CURDIR)/$(BINARY) HOLDFAST_RUNBOOKS=1 \

@@ -117,8 +117,9 @@ sim-overload: ## simulate pools with more workers than the servers can carry
 sim-replicas: ## simulate databases with faults
 	HOLDFAST_SWEEP=1 HOLDFAST_SEED=$(SEED) HOLDFAST_SEEDS=$(SEEDS) GOGC=400 $(GO) test -tags $(TAGS) -count=1 -timeout 12h -v -run 'Sim(Replicas|Voting)' ./internal/testing/sim/replicas
 
-sim-shards: ## test examples/shards under random faults, with the first SEEDS=2 seeds
-	$(QUICK) $(GO) test -C examples/shards -tags $(TAGS) -count=1 -timeout $(TIMEOUT) . -seeds $(or $(SEEDS),2)
+sim-shards: ## test examples/shards under random faults, with SEEDS=2 seeds from SEED=0 on
+	$(QUICK) $(GO) test -C examples/shards -tags $(TAGS) -count=1 -timeout $(TIMEOUT) . \
+		-seed $(or $(SEED),0) -seeds $(or $(SEEDS),2)
 
 model-check: ## check the model of databases for DURATION, in larger worlds
 	GOGC=400 $(GO) test -tags $(TAGS) -count=1 -timeout 12h -v -run 'Schedules|EveryState' ./internal/testing/replicamodel -long $(DURATION)

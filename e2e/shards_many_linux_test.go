@@ -64,7 +64,8 @@ func measureShards(b *testing.B, program string, count int) {
 	for i := range 3 {
 		cmd := procs.Command("", program, "-node", strconv.Itoa(i+1), "-data", data,
 			"-port", strconv.Itoa(port), "-serve", strconv.Itoa(port+6))
-		defer procs.Start(b, procs.Spec{Cmd: cmd}).Kill()
+		started := procs.Start(b, procs.Spec{Cmd: cmd})
+		b.Cleanup(func() { started.Kill() })
 		name := fmt.Sprint("n", i+1)
 		nodes[name] = cmd.Process
 		addresses[name] = fmt.Sprint("127.0.0.1:", port+2*i+1)

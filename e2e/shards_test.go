@@ -55,7 +55,7 @@ func TestShardsExample(t *testing.T) {
 // buildShards builds the example of a source tree.
 func buildShards(t *testing.T, tree string) string {
 	program := filepath.Join(t.TempDir(), "shards")
-	dir := filepath.Join(tree, "examples/shards")
+	dir := filepath.Join(tree, "examples", "shards")
 	build := exec.Command("go", "build", "-C", dir, "-tags", "hashicorpmetrics", "-o", program, ".")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)

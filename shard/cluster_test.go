@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -256,6 +257,34 @@ func (f *fleet) outdate(count uint64) {
 	f.handOver(2)
 	f.must(nil, os.Remove(f.files(1, "s@*/tokens")[0]))
 	f.handOver(1)
+}
+
+// breakDisks gives the volumes of some nodes a fault, until mend is called.
+func (f *fleet) breakDisks(kind string, nodes ...int) (mend func()) {
+	mended := make(chan struct{})
+	fault := func() error {
+		switch kind {
+		case "takes no writes":
+			return syscall.EROFS
+		case "lacks descriptors":
+			return syscall.EMFILE
+		case "is slow":
+			time.Sleep(15 * time.Second)
+		case "hangs":
+			<-mended
+		}
+		return nil
+	}
+	for _, node := range nodes {
+		f.on[node].fault.Store(&fault)
+	}
+	return func() {
+		for _, node := range nodes {
+			f.on[node].fault.Store(nil)
+		}
+		close(mended)
+		f.Advance(20 * time.Second)
+	}
 }
 
 func (f *fleet) files(node int, pattern string) []string {

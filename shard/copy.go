@@ -38,6 +38,7 @@ type localCopy struct {
 	senders   sync.WaitGroup // calls of Send, which may outlast their primary
 	failure   error          // of the last fetch before the last seal
 	noRoom    noRoom         // belongs to the replica, while there is one
+	unmoved   bool           // the last full copy has failed with errImmovable
 	promoting chan error     // has the result of a promotion that is still running; nil = none is
 
 	// progress is the most bytes that a fetch has read since one succeeded. So an attempt that starts over counts

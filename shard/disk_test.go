@@ -2,38 +2,9 @@ package shard_test
 
 import (
 	"errors"
-	"syscall"
 	"testing"
 	"time"
 )
-
-// breakDisks gives the volumes of some nodes a fault, until mend is called.
-func (f *fleet) breakDisks(kind string, nodes ...int) (mend func()) {
-	mended := make(chan struct{})
-	fault := func() error {
-		switch kind {
-		case "takes no writes":
-			return syscall.EROFS
-		case "lacks descriptors":
-			return syscall.EMFILE
-		case "is slow":
-			time.Sleep(15 * time.Second)
-		case "hangs":
-			<-mended
-		}
-		return nil
-	}
-	for _, node := range nodes {
-		f.on[node].fault.Store(&fault)
-	}
-	return func() {
-		for _, node := range nodes {
-			f.on[node].fault.Store(nil)
-		}
-		close(mended)
-		f.Advance(20 * time.Second)
-	}
-}
 
 func (f *fleet) writesWithin(d time.Duration) bool {
 	for end := time.Now().Add(d); time.Now().Before(end); f.Advance(time.Second) {
@@ -70,11 +41,15 @@ func TestPrimaryStays(t *testing.T) {
 			return f.breakDisks("hangs", 1)
 		},
 		"a request is slow, and fails": func(f *fleet) func() {
+			done := make(chan struct{})
 			f.use("s", func(*rows) error {
-				time.Sleep(25 * time.Second)
+				<-done
 				return errors.New("input/output error")
 			})
-			return func() {}
+			return func() {
+				close(done)
+				f.Advance(10 * time.Second)
+			}
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

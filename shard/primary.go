@@ -3,6 +3,7 @@ package shard
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -170,6 +171,9 @@ func (a *admission) use(ctx context.Context, f func() error) error {
 	result := f()
 	at, err := p.store.Position()
 	release()
+	if err == nil && at.Token != p.token { // it has deleted its damaged files, and any replica has offset 0
+		err = errors.New("the store has lost its data")
+	}
 
 	confirmed := err == nil && p.await(ctx, func() bool { return p.replicasAt(at.Offset) >= p.acks })
 	if !leasectx.Valid(a.ctx) {

@@ -268,6 +268,15 @@ func TestEmptyCopy(t *testing.T) {
 	})
 }
 
+// A primary whose store has deleted its files confirms no read of the empty store.
+func TestPrimaryLosesItsData(t *testing.T) {
+	withPair(t, func(_ *testing.T, a, _ *node) {
+		a.answers("k", nil)
+		os.Remove(a.store.file)
+		a.answers("", shard.ErrUnconfirmed)
+	})
+}
+
 // A replica's steps fail while its own store does, also across seals. The primary's failure is only a warning.
 func TestFailingStore(t *testing.T) {
 	withPair(t, func(t *testing.T, a, b *node) {

@@ -10,7 +10,7 @@ import (
 )
 
 // errImmovable says that a store keeps its data outside of its directory, as in memory, or depends on the
-// directory's path. From then on, the set gives full copies to the stores that are open.
+// directory's path. If that repeats, the set gives all full copies to the stores that are open.
 var errImmovable = errors.New("the store does not move with its directory")
 
 // rebuild fills a new store beside the old one, and swaps the two. Until then, the copy keeps its old data and
@@ -23,9 +23,10 @@ func (c *localCopy) rebuild(token placement.Token, fill func(Store) error) error
 	if err == nil {
 		err = c.swap(at)
 	}
-	if errors.Is(err, errImmovable) {
+	if c.unmoved && errors.Is(err, errImmovable) { // the first time, Open may have failed by chance
 		c.set.immovable.Store(true)
 	}
+	c.unmoved = errors.Is(err, errImmovable)
 	return cmp.Or(err, removeLeftovers(c.dir))
 }
 

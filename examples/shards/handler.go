@@ -2,7 +2,6 @@ package main
 
 import (
 	"errors"
-	"fmt"
 	"io"
 	"net/http"
 
@@ -49,15 +48,7 @@ func (s *service) delete(w http.ResponseWriter, r *http.Request) {
 
 // use calls do with the store of the request's shard. access is [file.read] or [file.write].
 func use(r *http.Request, access func(*file, func(*store) error) error, do func(*store) error) error {
-	var used *file
-	err := shard.Use(r.Context(), func(f *file) error {
-		used = f
-		return access(f, do)
-	})
-	if used != nil && used.lost.Load() { // its position is zero, so Use has not waited for a replica
-		return fmt.Errorf("%w: %w", shard.ErrUnconfirmed, errDamaged)
-	}
-	return err
+	return shard.Use(r.Context(), func(f *file) error { return access(f, do) })
 }
 
 func answer(w http.ResponseWriter, value []byte, err error) {

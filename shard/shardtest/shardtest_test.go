@@ -80,7 +80,8 @@ func openStore(dir, trait string) (*store, error) {
 	}
 	f, err := os.Open(s.path)
 	if err != nil {
-		return s, s.save()
+		err := s.save()
+		return s, err
 	}
 	defer f.Close()
 	return s, gob.NewDecoder(f).Decode(s)

@@ -60,12 +60,16 @@ func measureShards(b *testing.B, program string, count int) {
 	port := ports(9)
 	data := b.TempDir()
 	nodes := map[string]*os.Process{}
+	defer func() { // before the next round
+		for _, node := range nodes {
+			node.Kill()
+		}
+	}()
 	addresses := map[string]string{}
 	for i := range 3 {
 		cmd := procs.Command("", program, "-node", strconv.Itoa(i+1), "-data", data,
 			"-port", strconv.Itoa(port), "-serve", strconv.Itoa(port+6))
-		started := procs.Start(b, procs.Spec{Cmd: cmd})
-		b.Cleanup(func() { started.Kill() })
+		procs.Start(b, procs.Spec{Cmd: cmd})
 		name := fmt.Sprint("n", i+1)
 		nodes[name] = cmd.Process
 		addresses[name] = fmt.Sprint("127.0.0.1:", port+2*i+1)

@@ -55,10 +55,11 @@ func (a *answer) stream() io.Reader {
 	return io.MultiReader(bytes.NewReader(a.head), a)
 }
 
-// spool calls use once the whole answer is on this machine.
-func (a *answer) spool(c *localCopy, use func(io.Reader) error) error {
-	in := &meter{Reader: a.stream(), copy: c}
+// spool reads the stream of an answer, and calls use once all of it is on this machine.
+func (c *localCopy) spool(a *answer, stream io.Reader, use func(io.Reader) error) error {
+	in := &meter{Reader: stream, copy: c}
 	if a.isSmall() {
+		in.Reader = bytes.NewReader(a.head)
 		return use(in)
 	}
 	file, err := os.Create(filepath.Join(c.dir, incomingFile))
@@ -75,16 +76,14 @@ func (a *answer) spool(c *localCopy, use func(io.Reader) error) error {
 	return use(in)
 }
 
-// receiveInPlace passes an answer to the copy's own store. That must never see half of an answer, so not even a
-// change of the primary ends its reader early. Nor does it wait for the network in its transaction.
-func (r *replica) receiveInPlace(a *answer, since uint64) error {
-	return a.spool(r.copy, func(in io.Reader) error {
-		if err := r.copy.store.Receive(bufio.NewReader(in), since); err != nil {
-			return err
-		}
-		at, err := r.copy.read()
-		return cmp.Or(err, checkWrite("Receive", at, r.token, since))
-	})
+// receiveInPlace passes a spooled answer to the copy's own store. That must never see half of an answer, so not
+// even a change of the primary ends its reader early. Nor does it wait for the network in its transaction.
+func (r *replica) receiveInPlace(in io.Reader, since uint64) error {
+	if err := r.copy.store.Receive(bufio.NewReader(in), since); err != nil {
+		return err
+	}
+	at, err := r.copy.read()
+	return cmp.Or(err, checkWrite("Receive", at, r.token, since))
 }
 
 // meter records how far a copy has read an answer.

@@ -175,7 +175,8 @@ func (f *fleet) serve(ctx context.Context, h *testcluster.Host) error {
 	}
 	set, err := shard.New(shard.Config{
 		Node: h.Config.Node, Dir: m.dir, Address: h.IP + ":80", Open: m.open, Secrets: m.secrets,
-		Transport: &http.Transport{DialContext: h.Dial},
+		Relocatable: m.style == "" || m.style == "pauses",
+		Transport:   &http.Transport{DialContext: h.Dial},
 	})
 	if err != nil {
 		return err

@@ -35,16 +35,15 @@ type localCopy struct {
 
 	primary   atomic.Pointer[primary]
 	replica   *replica
-	senders   sync.WaitGroup // calls of Send, which may outlast their primary
-	failure   error          // of the last fetch before the last seal
-	noRoom    noRoom         // belongs to the replica, while there is one
-	unmoved   bool           // the last full copy has failed with errImmovable
-	promoting chan error     // has the result of a promotion that is still running; nil = none is
+	senders   sync.WaitGroup         // calls of Send, which may outlast their primary
+	failure   error                  // of the last fetch before the last seal
+	noRoom    atomic.Pointer[noRoom] // nil unless the last full copy did not fit
+	former    *replica               // the last one that was stopped; its Receive may still be running
+	promoting chan error             // has the result of a promotion that is still running; nil = none is
 
 	// progress is the most bytes that a fetch has read since one succeeded. So an attempt that starts over counts
 	// only once it has come further than the last one.
 	progress atomic.Uint64
-	size     atomic.Uint64 // of the files
 	health   holder.Health
 	measured time.Time
 }
@@ -72,7 +71,7 @@ func (c *localCopy) do(ctx context.Context, step holder.Step) (holder.CopyState,
 		state.Role = holder.RoleReplica
 		err = c.replica.check(ctx, &state.Health)
 		state.Busy = diskErr != nil // so that no hand-over chooses it
-	case !step.Member && c.noRoom.token > step.Seal:
+	case !step.Member && c.blocksRefill(step):
 		err = c.makeRoom(ctx)
 	}
 	if err == nil {
@@ -148,7 +147,8 @@ func (c *localCopy) awaitPromotion(ctx context.Context) error {
 	return nil
 }
 
-// seal ends the role of the copy. Once it has succeeded, the position stands still (docs/internals/rules.md#r2).
+// seal ends the role of the copy. Once it has succeeded, the copy confirms no more writes
+// (docs/internals/rules.md#r2).
 func (c *localCopy) seal(ctx context.Context) error {
 	if p := c.primary.Load(); p != nil {
 		if err := p.stop(ctx); err != nil {
@@ -160,7 +160,8 @@ func (c *localCopy) seal(ctx context.Context) error {
 		if err := c.replica.stop(ctx); err != nil {
 			return err
 		}
-		c.failure = c.replica.failure
+		c.failure = c.replica.lastFailure()
+		c.former = c.replica
 		c.replica = nil
 	}
 	return nil
@@ -169,6 +170,7 @@ func (c *localCopy) seal(ctx context.Context) error {
 // promote makes the copy lead, with the token as its first write (docs/internals/rules.md#r3). A copy that no
 // longer has the position for which it was chosen stays sealed.
 func (c *localCopy) promote(step holder.Step) error {
+	c.former.wait()
 	proven, err := c.position(true)
 	if err != nil {
 		return err
@@ -257,9 +259,10 @@ func (c *localCopy) setFresh(fresh bool) error {
 func (c *localCopy) measure() holder.Health {
 	if time.Since(c.measured) >= measureEvery {
 		c.measured = time.Now()
-		// Not the sum: the size tells other nodes how much room a copy of this shard needs.
-		size := max(sizeOf(filepath.Join(c.dir, storeDir)), sizeOf(filepath.Join(c.dir, newDir)))
-		c.size.Store(size)
+		size := sizeOf(filepath.Join(c.dir, storeDir))
+		if c.replica != nil { // not the sum, because the size tells other nodes how much room a copy needs
+			size = max(size, c.replica.refilledBytes())
+		}
 		c.health.SizeBytes = &size
 		if free, _, err := volume.Size(c.set.cfg.Dir); err == nil {
 			c.health.FreeBytes = new(uint64(free))
@@ -272,8 +275,12 @@ func (c *localCopy) close(ctx context.Context) error {
 	if err := c.awaitPromotion(ctx); c.promoting != nil {
 		return err
 	}
-	if err := c.seal(ctx); err != nil || c.store == nil {
+	if err := c.seal(ctx); err != nil {
 		return err
+	}
+	c.former.wait()
+	if c.store == nil {
+		return nil
 	}
 	c.senders.Wait()
 	store := c.store

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"testing"
 	"time"
+
+	"github.com/holdfast-cluster/holdfast/api"
 )
 
 func (f *fleet) writesWithin(d time.Duration) bool {
@@ -40,6 +42,11 @@ func TestPrimaryStays(t *testing.T) {
 			f.Stop(3)
 			return f.breakDisks("hangs", 1)
 		},
+		"it has one replica": func(f *fleet) func() {
+			f.must(f.Client().PutChain(f.t.Context(), "s", api.Spec{Desired: new(2), Acks: new(1)}))
+			f.Settle()
+			return f.breakDisks("takes no writes", f.WaitOwner("s"))
+		},
 		"a request is slow, and fails": func(f *fleet) func() {
 			done := make(chan struct{})
 			f.use("s", func(*rows) error {
@@ -54,8 +61,8 @@ func TestPrimaryStays(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			withFleet(t, "", func(f *fleet) {
-				token := f.View(1).Owner("s").Token
 				mend := trouble(f)
+				token := f.View(1).Owner("s").Token
 				f.Advance(40 * time.Second)
 				err := f.use("s", func(*rows) error { return nil })
 				mend()

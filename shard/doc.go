@@ -8,7 +8,7 @@
 //	cfg.Adapter = set
 //	node, err := agent.New(cfg)
 //	// run the node; after <-node.Ready():
-//	cluster, err := client.New([]string{node.HTTPAddr()})
+//	cluster, err := client.New([]string{node.HTTPAddr()}) // package api/client
 //	owners, err := route.Open(ctx, cluster, route.Options{Enter: set.Enter})
 //	mux.Handle(shard.Path, set)
 //	mux.Handle("/", owners.Forward(chainOf, handler)) // handler calls shard.Use
@@ -20,7 +20,7 @@
 // but a failover can. examples/shards is a whole service, with its test.
 //
 // Set [Config].Secrets: without them, whoever reaches [Path] can read all data, and confirm writes. Test your store
-// with package shardtest.
+// with package shardtest, and then set [Config].Relocatable.
 //
 // Everything is safe for concurrent use. Each replica has one goroutine.
 package shard

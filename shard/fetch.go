@@ -92,7 +92,7 @@ func (p *primary) answer(ctx context.Context, w http.ResponseWriter, f *fetch) b
 		w.Header().Set(headerHistory, p.history.String())
 	}
 	if since == 0 {
-		w.Header().Set(headerSize, strconv.FormatUint(p.size.Load(), 10))
+		w.Header().Set(headerSize, strconv.FormatUint(sizeOf(p.dir), 10))
 		_ = http.NewResponseController(w).Flush() // it may take long until the first byte
 	}
 	result := resultOK

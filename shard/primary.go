@@ -5,8 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/holder"
@@ -20,7 +20,7 @@ type primary struct {
 	gate    *holder.Gate
 	senders *sync.WaitGroup
 	token   placement.Token
-	size    *atomic.Uint64 // of the files
+	dir     string // of the store
 	history history
 	life    context.Context // ends with the role
 	end     context.CancelFunc
@@ -58,7 +58,7 @@ type admission struct {
 
 func newPrimary(c *localCopy, tokens history, at placement.Position) *primary {
 	p := &primary{
-		store: c.store, gate: &c.set.gate, senders: &c.senders, size: &c.size,
+		store: c.store, gate: &c.set.gate, senders: &c.senders, dir: filepath.Join(c.dir, storeDir),
 		token: at.Token, history: tokens, offset: at.Offset, changed: make(chan struct{}),
 	}
 	p.life, p.end = context.WithCancel(context.Background())
@@ -223,5 +223,5 @@ func (p *primary) isReplaceable() bool {
 		}
 	}
 	canSeal := p.acks == 0 || connected > len(p.replicas)-p.acks // docs/internals/rules.md#r2
-	return canSeal && sound > 0 && sound >= min(p.acks+1, len(p.replicas))
+	return canSeal && sound > p.acks                             // one leads, and the others confirm its writes
 }

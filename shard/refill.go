@@ -3,7 +3,6 @@ package shard
 import (
 	"bufio"
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -14,16 +13,10 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/internal/text/units"
-	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// Limits of full copies.
-const (
-	refillsMax   = 4        // in each queue of a node
-	reserveBytes = 32 << 20 // that a full copy leaves to the other shards of its volume
-	checkBytes   = 1 << 20  // between two looks at the volume
-	noRoomPause  = time.Minute
-)
+// refillsMax is how many full copies run at once in each queue of a node.
+const refillsMax = 4
 
 // errQueued says that a replica has given up an answer to wait for its turn, and should now ask again.
 var errQueued = errors.New("the full copy has waited for its turn")
@@ -44,14 +37,6 @@ type refill struct {
 	read     atomic.Int64
 }
 
-// noRoom is a full copy that did not fit. To repeat it at once would fill the volume again and again.
-type noRoom struct {
-	err   error
-	token placement.Token // of the primary
-	at    time.Time
-	free  int64
-}
-
 // refill replaces the data of the copy by a full answer.
 func (r *replica) refill(a *answer) error {
 	c := r.copy
@@ -65,19 +50,14 @@ func (r *replica) refill(a *answer) error {
 	if err := r.takeTurn(f, a); err != nil {
 		return err
 	}
-	if c.set.immovable.Load() {
-		return r.receiveInPlace(a, 0)
-	}
 
 	free := c.set.freeBytes()
-	build := func(in io.Reader) error {
-		return c.rebuild(r.token, func(s Store) error { return f.fill(r.ctx, c.set, s, in) })
-	}
+	use := func(in io.Reader) error { return r.replaceData(f.count(in)) }
 	var err error
-	if r.spools && free-reserveBytes > 2*f.size {
-		err = a.spool(c, build)
+	if !c.set.cfg.Relocatable || (r.spools && free-reserveBytes > 2*f.size) {
+		err = c.spool(a, &guard{Reader: f.count(a.stream()), replica: r}, use)
 	} else {
-		err = build(&meter{Reader: a.stream(), copy: c})
+		err = use(&meter{Reader: a.stream(), copy: c})
 	}
 	// A primary gives up on a replica that takes nothing for writeTimeout. If that was the store's doing, it would
 	// happen every time, so the next attempt downloads first.
@@ -85,7 +65,7 @@ func (r *replica) refill(a *answer) error {
 	if errors.Is(err, syscall.ENOSPC) {
 		err = fmt.Errorf("a full copy does not fit: its volume has %s free, and was full after %s",
 			units.FormatSize(free), f.amount())
-		c.noRoom = noRoom{err: err, token: r.token, at: time.Now(), free: c.set.freeBytes()}
+		c.noRoom.Store(&noRoom{err: err, token: r.token, at: time.Now(), free: c.set.freeBytes()})
 	}
 	return err
 }
@@ -124,40 +104,42 @@ func (r *replica) endTurn() {
 	}
 }
 
-// checkRoom returns the error of a full copy that has lately failed for lack of space, unless there is more now.
-func (c *localCopy) checkRoom() error {
-	last := c.noRoom
-	if time.Since(last.at) < noRoomPause && c.set.freeBytes()-last.free <= last.free/10 {
-		return last.err
+// replaceData passes a full answer to the copy's store, or to a new one that then takes its place.
+func (r *replica) replaceData(from io.Reader) error {
+	set := r.copy.set
+	if !set.cfg.Relocatable {
+		return set.blameVolume(r.receiveInPlace(from, 0))
 	}
-	return nil
+	return r.copy.rebuild(r.token, func(store Store) error {
+		in := &guard{Reader: from, replica: r}
+		err := set.blameVolume(store.Receive(bufio.NewReader(in), 0))
+		if err == nil {
+			_, err = io.Copy(io.Discard, in) // the result of Send comes last, and the store may have ignored it
+		}
+		return cmp.Or(in.err, err)
+	})
 }
 
-// makeRoom deletes the outdated data beside which a full copy did not fit. That is safe once the copy has left the
-// members under the same primary, because the others then have every write (docs/internals/rules.md#r1).
-func (c *localCopy) makeRoom(ctx context.Context) error {
-	if err := c.close(ctx); err != nil {
-		return err
-	}
-	if err := dropCopy(c.set.cfg.Dir, c.Replica, ""); err != nil {
-		return err
-	}
-	c.noRoom = noRoom{}
-	c.failure = nil
-	c.progress.Store(0)
-	return nil
+// count returns a reader that records the progress. For a spooled answer, that begins again with Receive.
+func (f *refill) count(in io.Reader) io.Reader {
+	f.read.Store(0)
+	return io.TeeReader(in, f)
 }
 
-// fill passes a full answer to a new store. It fails unless that was complete, whatever the store says.
-func (f *refill) fill(ctx context.Context, set *Set, store Store, from io.Reader) error {
-	in := &refillReader{Reader: from, ctx: ctx, set: set, refill: f}
-	err := store.Receive(bufio.NewReader(in), 0)
-	if err == nil {
-		_, err = io.Copy(io.Discard, in) // the result of Send comes last
-	} else if set.freeBytes() < checkBytes {
-		err = syscall.ENOSPC // a store may have its own error for that
+// Write implements io.Writer for count.
+func (f *refill) Write(p []byte) (int, error) {
+	f.read.Add(int64(len(p)))
+	f.queue.bytes.Add(uint64(len(p)))
+	return len(p), nil
+}
+
+// refilledBytes returns how much the running full copy has of the primary's files.
+func (r *replica) refilledBytes() uint64 {
+	f := r.refilling.Load()
+	if f == nil {
+		return 0
 	}
-	return cmp.Or(in.err, err)
+	return uint64(min(f.read.Load(), f.size))
 }
 
 // describe says how far the copy is.
@@ -174,32 +156,4 @@ func (f *refill) amount() string {
 		return units.FormatSize(read)
 	}
 	return units.FormatSize(read) + " of about " + units.FormatSize(f.size)
-}
-
-// refillReader ends a full copy early if its replica stops, or its volume is about to be full.
-type refillReader struct {
-	io.Reader
-	ctx     context.Context
-	set     *Set
-	refill  *refill
-	checked int64 // bytes that were read at the last look at the volume
-	err     error
-}
-
-// Read implements io.Reader.
-func (r *refillReader) Read(p []byte) (int, error) {
-	r.err = cmp.Or(r.err, r.ctx.Err())
-	if r.err != nil {
-		return 0, r.err
-	}
-	n, err := r.Reader.Read(p)
-	r.refill.queue.bytes.Add(uint64(n))
-	read := r.refill.read.Add(int64(n))
-	if read-r.checked >= checkBytes {
-		r.checked = read
-		if r.set.freeBytes() < min(reserveBytes, read/8) { // a small volume never has reserveBytes
-			r.err = syscall.ENOSPC
-		}
-	}
-	return n, err
 }

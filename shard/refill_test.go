@@ -12,8 +12,12 @@ import (
 
 // A store that trusts its reader loses nothing if the primary changes during a catch-up or a full copy.
 func TestPrimaryChangesDuringReceive(t *testing.T) {
-	for _, full := range []bool{false, true} {
-		withFleet(t, "", func(f *fleet) {
+	for _, kind := range []struct {
+		full  bool
+		style string
+	}{{false, ""}, {true, ""}, {true, "absolute paths"}} {
+		withFleet(t, kind.style, func(f *fleet) {
+			full := kind.full
 			if full {
 				f.outdate(200)
 			} else {
@@ -26,7 +30,7 @@ func TestPrimaryChangesDuringReceive(t *testing.T) {
 			if full {
 				f.wantFinding("of about 3.")
 			}
-			if spooled := len(f.files(3, "*/incoming")) > 0; spooled == full {
+			if spooled := len(f.files(3, "*/incoming")) > 0; spooled == (full && kind.style == "") {
 				t.Errorf("full copy: %v; spool file: %v", full, spooled)
 			}
 			f.handOver(2)
@@ -34,6 +38,24 @@ func TestPrimaryChangesDuringReceive(t *testing.T) {
 			f.wantWhole(3, 200)
 		})
 	}
+}
+
+// A failover does not wait for the end of a replica's long catch-up.
+func TestFailoverDuringCatchUp(t *testing.T) {
+	withFleet(t, "", func(f *fleet) {
+		f.Stop(3)
+		f.must(nil, f.write("s", 200))
+		f.on[3].perRow.Store(int64(200 * time.Millisecond))
+		f.Restart(3)
+		f.Advance(5 * time.Second)
+		f.Kill(1)
+		f.Advance(10 * time.Second)
+		if owner := f.View(2).Owner("s").Node; owner != f.ID(2) {
+			t.Errorf("the primary is on %q", owner)
+		}
+		f.Advance(30 * time.Second)
+		f.wantWhole(3, 200)
+	})
 }
 
 // Status shows how far a new copy is, and that is no warning.

@@ -25,7 +25,9 @@ const (
 	retryMin      = 5 * time.Millisecond // a new primary attaches its replicas a moment after they begin to follow
 	retryMax      = 500 * time.Millisecond
 	answerTimeout = fetchWait + 10*time.Second
-	readTimeout   = time.Minute     // for more bytes of an answer
+	readTimeout   = time.Minute               // for more bytes of an answer
+	laggingAfter  = fetchWait + 3*time.Second // for which no fetch has succeeded
+	stopWaitMin   = 100 * time.Millisecond
 	warnAfter     = 5 * time.Second // for which the primary has not been reached
 )
 
@@ -59,7 +61,7 @@ func startReplica(c *localCopy, step holder.Step) *replica {
 		tried: make(chan struct{}), done: make(chan struct{}),
 	}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
-	go r.run()
+	go r.run(c.former)
 	return r
 }
 
@@ -67,14 +69,36 @@ func (r *replica) follows(step holder.Step) bool {
 	return r.token == step.Token && r.primary == step.Primary && r.ctx.Err() == nil
 }
 
+// stop ends the fetches. It waits for a Receive, unless the replica lags.
+//
+// A failover may need this copy's seal, and a long catch-up must neither delay that nor be cut short. The position
+// before the catch-up is a valid seal, because the replica has confirmed nothing beyond it, and now never will. If
+// the copy is chosen for that position and then has another, it gives the chain back.
 func (r *replica) stop(ctx context.Context) error {
 	r.cancel()
+	r.mu.Lock()
+	lagging := r.worked.Add(laggingAfter)
+	r.mu.Unlock()
 	select {
 	case <-r.done:
-		return nil
+	case <-time.After(max(time.Until(lagging), stopWaitMin)):
 	case <-ctx.Done():
 		return fmt.Errorf("a call of the store has not returned: %w", ctx.Err())
 	}
+	return nil
+}
+
+// wait returns when a stopped replica no longer uses the store. r may be nil.
+func (r *replica) wait() {
+	if r != nil {
+		<-r.done
+	}
+}
+
+func (r *replica) lastFailure() error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.failure
 }
 
 // check adds to the health of the copy, and returns an error while its store fails.
@@ -105,13 +129,14 @@ func (r *replica) check(ctx context.Context, health *holder.Health) error {
 	return nil
 }
 
-func (r *replica) run() {
+func (r *replica) run(former *replica) {
 	defer close(r.done)
 	tried := sync.OnceFunc(func() { close(r.tried) })
+	former.wait()
 	r.copy.senders.Wait()
 	for pause := time.Duration(0); ; {
 		err := r.fetch()
-		for errors.Is(err, errQueued) || errors.Is(err, errImmovable) {
+		for errors.Is(err, errQueued) {
 			err = r.fetch()
 		}
 		r.endTurn()
@@ -187,7 +212,7 @@ func (r *replica) receive(a *answer, since uint64) error {
 	if since == 0 {
 		err = r.refill(a)
 	} else {
-		err = r.receiveInPlace(a, since)
+		err = r.copy.spool(a, a.stream(), func(in io.Reader) error { return r.receiveInPlace(in, since) })
 	}
 	if a.err != nil {
 		return a.err
@@ -196,7 +221,7 @@ func (r *replica) receive(a *answer, since uint64) error {
 		return fmt.Errorf("%w: %w", errStore, err)
 	}
 	r.copy.progress.Store(0)
-	r.copy.noRoom = noRoom{}
+	r.copy.noRoom.Store(nil)
 	return nil
 }
 

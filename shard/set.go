@@ -8,14 +8,13 @@ import (
 	"net/http"
 	"os"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/holder"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// Config describes a [Set]. All fields but Transport and Secrets are required.
+// Config describes a [Set]. Node, Dir, Address and Open are required.
 type Config struct {
 	// Node is the id of this node, as in agent.Config.
 	Node string
@@ -23,8 +22,7 @@ type Config struct {
 	Dir string
 	// Address is the host:port at which other nodes and clients reach your HTTP server.
 	Address string
-	// Open opens the store in a directory, or creates one if the directory is empty. The directory may be
-	// renamed while the store is closed, and during a full copy a shard has two open stores.
+	// Open opens the store in a directory, or creates one if the directory is empty.
 	Open func(dir string) (Store, error)
 	// Transport sends the requests of replicas to http://ADDRESS and [Path]. Each replica keeps one request open.
 	// Use it to add TLS or credentials, or to dial in a test. Default: plain HTTP.
@@ -35,6 +33,10 @@ type Config struct {
 	// To introduce a secret node by node, first give all nodes {secret, ""}, which also accepts replicas without
 	// one, and then {secret}. To replace one, use {old, new}, {new, old} and {new}.
 	Secrets []string
+	// Relocatable says that a store keeps all its data in its directory, records no path, and can be open beside
+	// another store of its shard. Set it if your store passes shardtest.TestStore. A full copy is then built in a new
+	// store and swapped in, so it needs neither a spool file nor one large transaction; see [Store].Receive.
+	Relocatable bool
 }
 
 // Set has the copies on one node. Create it with [New].
@@ -46,7 +48,6 @@ type Set struct {
 	disk         disk
 	freeBytes    func() int64 // on the volume; the largest number if that is unknown
 	small, large refillQueue
-	immovable    atomic.Bool // see errImmovable
 
 	mu     sync.Mutex
 	copies map[holder.Replica]*localCopy // nil after Close

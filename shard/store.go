@@ -15,8 +15,11 @@ import (
 // disk before it can be read. Only Lead and Receive change the Token. A new store is at the zero position. A store
 // must never go back to an earlier state: if its files are damaged, fail, or delete all of them.
 //
-// Position may be called at any time. At the primary, calls of Send and [Use] run concurrently. The other methods
-// run alone.
+// A delete is a change, too. Keep a marker for it, and send the markers also in a full copy: the receiver may become
+// the primary of a copy that is further behind.
+//
+// Position may be called at any time before Close. At the primary, calls of Send and [Use] run concurrently. Apart
+// from that, the methods run alone.
 type Store interface {
 	// Position returns the position of the last write. It is called for each request.
 	Position() (placement.Position, error)
@@ -24,17 +27,16 @@ type Store interface {
 	Lead(token placement.Token) error
 	// Send writes the position, and all changes after the offset since, in a format of your own. Both must be of
 	// one moment. since is below the store's offset. If it is 0, the changes are all data. A small store may send
-	// all its data every time.
+	// all its data every time. So must a store that has forgotten changes after since, with a mark for Receive.
 	// A write to w can block for seconds, so hold no lock that requests need.
 	Send(w io.Writer, since uint64) error
-	// Receive stores what the primary's Send has written for since, with its position. All is on disk when it returns.
+	// Receive stores what the primary's Send has written for since, with its position, in one transaction.
+	// since is this copy's offset, or 0. With 0, Receive replaces all data, because this copy may have writes that
+	// the primary lacks. r is local and complete.
 	//
-	// If since is above 0, it is this copy's offset. Then r is local and complete, and Receive is one transaction.
-	//
-	// With 0, Receive replaces all data. It is called on a new store in a directory of its own, which takes the place
-	// of the old one only if all goes well. So it may use many transactions, or write a file that Send has copied. r
-	// then reads from the network, and can fail. Only a store that does not move with its directory, such as one in
-	// memory, gets this call itself, with a complete reader.
+	// With [Config].Relocatable, a call with 0 goes to a new store, which replaces the old one only if all goes well.
+	// So it may use many transactions, or write a file that Send has copied. r then reads from the network, and can
+	// fail.
 	Receive(r io.Reader, since uint64) error
 	io.Closer
 }

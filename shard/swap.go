@@ -9,10 +9,6 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// errImmovable says that a store keeps its data outside of its directory, as in memory, or depends on the
-// directory's path. If that repeats, the set gives all full copies to the stores that are open.
-var errImmovable = errors.New("the store does not move with its directory")
-
 // rebuild fills a new store beside the old one, and swaps the two. Until then, the copy keeps its old data and
 // position, which a failover may need (docs/internals/rules.md#r6).
 func (c *localCopy) rebuild(token placement.Token, fill func(Store) error) error {
@@ -23,10 +19,6 @@ func (c *localCopy) rebuild(token placement.Token, fill func(Store) error) error
 	if err == nil {
 		err = c.swap(at)
 	}
-	if c.unmoved && errors.Is(err, errImmovable) { // the first time, Open may have failed by chance
-		c.set.immovable.Store(true)
-	}
-	c.unmoved = errors.Is(err, errImmovable)
 	return cmp.Or(err, removeLeftovers(c.dir))
 }
 
@@ -47,9 +39,6 @@ func (c *localCopy) build(token placement.Token, fill func(Store) error) (at pla
 	if err := cmp.Or(err, store.Close(), checkWrite("Receive", at, token, 0)); err != nil {
 		return at, err
 	}
-	if sizeOf(dir) == 0 {
-		return at, errImmovable
-	}
 	return at, syncDir(dir)
 }
 
@@ -62,31 +51,23 @@ func (c *localCopy) swap(want placement.Position) error {
 	if err := rotate(c.dir, newDir, oldDir); err != nil {
 		return err
 	}
-	store, err := c.openAt(storeDir, want)
-	if err == nil {
-		c.store = store
-		return nil
+	store, err := c.reopen(want)
+	if err != nil {
+		return errors.Join(err, rotate(c.dir, oldDir, newDir))
 	}
-
-	if err := rotate(c.dir, oldDir, newDir); err != nil {
-		return err
-	}
-	if unmoved, _ := c.openAt(newDir, want); unmoved != nil {
-		unmoved.Close()
-		return errImmovable
-	}
-	return err
+	c.store = store
+	return nil
 }
 
-// openAt opens the store in a directory of the copy, and checks its position.
-func (c *localCopy) openAt(name string, want placement.Position) (Store, error) {
-	store, err := c.set.cfg.Open(filepath.Join(c.dir, name))
+// reopen opens the store that was moved, and checks its position.
+func (c *localCopy) reopen(want placement.Position) (Store, error) {
+	store, err := c.set.cfg.Open(filepath.Join(c.dir, storeDir))
 	if err != nil {
 		return nil, err
 	}
 	if at, err := store.Position(); err != nil || at != want {
 		store.Close()
-		return nil, cmp.Or(err, errors.New("after Close and Open, the store no longer has its position"))
+		return nil, cmp.Or(err, errors.New("the store is not Relocatable: it has lost its position in a move"))
 	}
 	return store, nil
 }

@@ -30,13 +30,14 @@ const fileMark = 0
 type file struct {
 	dir     string
 	format  int
+	only    bool // no other copy could refill it, so it serves what it can despite damage
 	store   *store
 	writing sync.Mutex
 	lost    atomic.Bool // the file was damaged, and is set aside
 }
 
 func (s *service) openFile(dir string) (shard.Store, error) {
-	f := &file{dir: dir, format: s.format}
+	f := &file{dir: dir, format: s.format, only: s.copies == 1}
 	err := f.open()
 	if errors.Is(err, errDamaged) || errors.Is(err, errPanic) || errors.Is(err, errStream) {
 		if err := f.setAside(err); err != nil {
@@ -88,7 +89,7 @@ func (f *file) read(do func(*store) error) error {
 			err = fmt.Errorf("%w: %w", found, err)
 		}
 	}
-	if errors.Is(err, errDamaged) && !f.lost.Swap(true) {
+	if errors.Is(err, errDamaged) && !f.only && !f.lost.Swap(true) {
 		go f.store.Close() // it may never return, because a panic can leave bbolt locked
 		return errors.Join(err, f.setAside(err))
 	}
@@ -145,6 +146,12 @@ func (f *file) Position() (at placement.Position, err error) {
 
 // Lead writes the token of a new primary.
 func (f *file) Lead(token placement.Token) error {
+	if f.lost.Load() { // an operator has chosen to go on without the data
+		if err := f.open(); err != nil {
+			return err
+		}
+		f.lost.Store(false)
+	}
 	return f.write(func(s *store) error { return s.Lead(token) })
 }
 

@@ -32,12 +32,13 @@ type service struct {
 // configure adds the service's parts to the configuration of its node.
 func (s *service) configure(cfg *agent.Config) (err error) {
 	s.shards, err = shard.New(shard.Config{
-		Node:      cfg.Node,
-		Dir:       s.dir,
-		Address:   s.listener.Addr().String(),
-		Open:      s.openFile,
-		Secrets:   s.secrets,
-		Transport: s.transport,
+		Node:        cfg.Node,
+		Dir:         s.dir,
+		Address:     s.listener.Addr().String(),
+		Open:        s.openFile,
+		Relocatable: true,
+		Secrets:     s.secrets,
+		Transport:   s.transport,
 	})
 	cfg.Adapter = s.shards
 	cfg.Scorer = scorer.With(&scheduler.Custom{Name: "disk-v1", Score: scoreDisk})

@@ -189,6 +189,20 @@ func TestEachPageDamaged(t *testing.T) {
 	}
 }
 
+// The only copy keeps its file despite damage. Another one gives it up, and can still lead after an operator's grant.
+func TestLeadAfterDamage(t *testing.T) {
+	for _, only := range []bool{true, false} {
+		f := openIn(t, t.TempDir(), formatFiles)
+		f.only = only
+		must(t, f.store.put("k", []byte("v")))
+		f.read(func(*store) error { return errDamaged })
+		must(t, f.Lead(1))
+		if _, err := f.store.get("k"); (err == nil) != only {
+			t.Errorf("only copy: %v; reading an intact key: %v", only, err)
+		}
+	}
+}
+
 // A bug, a refused key, a bad stream and a second process are no damage.
 func TestErrorsCostNoFile(t *testing.T) {
 	f := openIn(t, t.TempDir(), formatFiles)

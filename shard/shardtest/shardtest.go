@@ -18,7 +18,7 @@ import (
 // TestStore uses stores as a [shard.Set] does, and returns an error that describes the first mistake. It makes a few
 // hundred writes. It tries overwrites and deletes, full and partial copies, a Send during writes, transfers that
 // fail, a crash, a reopen in a moved directory, changes of the primary, and a copy that was ahead.
-// So a store must keep all its data in its directory, and a Receive since 0 must replace any data that it has.
+// A store must keep all its data in its directory. If it passes, set [shard.Config].Relocatable.
 //
 // The stores are created below dir, which must exist. open is your [shard.Config].Open, and returns an S. The other
 // functions do what your requests do inside [shard.Use], and may be called concurrently:

@@ -73,6 +73,7 @@ type drivenNode struct {
 	disks     *disks
 	copies    *copies.Service
 	standings *standings.Sender
+	volume    *adapterVolume
 }
 
 func (d drivenNode) State() (*fsm.View, placement.Incarnation) {
@@ -81,6 +82,7 @@ func (d drivenNode) State() (*fsm.View, placement.Incarnation) {
 
 func (d drivenNode) Tell(chain placement.ChainID, s *placement.Standing) {
 	d.standings.Tell(chain, s)
+	d.volume.note(chain, s)
 	if s != nil && s.Vitals.SizeBytes != nil {
 		d.copies.ReportSize(chain, int64(*s.Vitals.SizeBytes))
 	}

@@ -47,6 +47,8 @@ func assemble(cfg Config) (*Node, error) {
 	member := newMember(cfg, port, raft, record, repeated, &later.gossip, &later.leader)
 	c := core{cfg.Node, log, port, raft, member}
 	nodes := directory{cfg.Node, raft}
+	volume := newAdapterVolume(cfg, raft.View)
+	cfg.Telemetry = volume.sample
 	gossip, facts, err := newGossip(cfg, c, names, nodes, &later.gossip)
 	if err != nil {
 		return nil, err
@@ -66,7 +68,8 @@ func assemble(cfg Config) (*Node, error) {
 	inbox := inbox{c, lead}
 	loads := newLoads(cfg, inbox)
 	standings := newStandings(inbox)
-	driver := newDriver(cfg, drivenNode{c, &later.keeper, transport.NewCaller(port), disks, tasks, standings}, record)
+	driven := drivenNode{c, &later.keeper, transport.NewCaller(port), disks, tasks, standings, volume}
+	driver := newDriver(cfg, driven, record)
 	external := new(externalRunner)
 	health := health{disks, holder, driver, external}
 	leases, owners := newOwners(cfg, c, lead, health, certificate)

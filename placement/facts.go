@@ -14,9 +14,12 @@ type Facts struct {
 // Sample is the latest telemetry of one node.
 type Sample struct {
 	Load            float64 // smoothed length of the run queue per core; NaN = unknown
-	FreeBytes       int64   // free bytes above the reserve on the content volume; -1 = unknown
+	FreeBytes       int64   // free bytes above the reserve on the volume of the copies; -1 = unknown
 	MemoryFreeBytes int64   // available memory; -1 = unknown
 	Coordinate      *Coordinate
+	// RoomBytes is what copies can take on the volume of an adapter: the free bytes plus those that the node's
+	// copies use. Unlike FreeBytes, it stays the same while copies grow or move. 0 = unknown.
+	RoomBytes int64
 }
 
 // Coordinate is a node's position in a space where distance is round-trip time: Vivaldi

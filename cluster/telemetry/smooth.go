@@ -1,6 +1,7 @@
 package telemetry
 
 import (
+	"cmp"
 	"math"
 	"time"
 
@@ -48,7 +49,7 @@ func (a *average) get() float64 {
 }
 
 // smoother smooths the readings of one node.
-type smoother struct{ load, free, memory average }
+type smoother struct{ load, free, memory, room average }
 
 // add adds readings taken at the same time and returns the averages.
 func (s *smoother) add(reading placement.Sample, now time.Duration) placement.Sample {
@@ -59,7 +60,11 @@ func (s *smoother) add(reading placement.Sample, now time.Duration) placement.Sa
 	s.load.add(min(load, loadMax), now)
 	s.free.add(number(reading.FreeBytes), now)
 	s.memory.add(number(reading.MemoryFreeBytes), now)
-	return placement.Sample{Load: s.load.get(), FreeBytes: whole(s.free.get()), MemoryFreeBytes: whole(s.memory.get())}
+	s.room.add(number(cmp.Or(reading.RoomBytes, -1)), now)
+	return placement.Sample{
+		Load: s.load.get(), FreeBytes: whole(s.free.get()), MemoryFreeBytes: whole(s.memory.get()),
+		RoomBytes: max(whole(s.room.get()), 0),
+	}
 }
 
 // number converts a number of bytes to a float; negative means unknown and becomes NaN.
@@ -95,6 +100,7 @@ func settle(old, now placement.Sample) placement.Sample {
 		Load:            settleLoad(old.Load, now.Load),
 		FreeBytes:       settleBytes(old.FreeBytes, now.FreeBytes),
 		MemoryFreeBytes: settleBytes(old.MemoryFreeBytes, now.MemoryFreeBytes),
+		RoomBytes:       max(settleBytes(cmp.Or(old.RoomBytes, -1), cmp.Or(now.RoomBytes, -1)), 0),
 	}
 }
 
@@ -121,6 +127,6 @@ func settleBytes(old, now int64) int64 {
 
 // sameSample reports whether two samples are equal.
 func sameSample(a, b placement.Sample) bool {
-	return (a.Load == b.Load || math.IsNaN(a.Load) && math.IsNaN(b.Load)) &&
+	return (a.Load == b.Load || math.IsNaN(a.Load) && math.IsNaN(b.Load)) && a.RoomBytes == b.RoomBytes &&
 		a.FreeBytes == b.FreeBytes && a.MemoryFreeBytes == b.MemoryFreeBytes && samePlace(a.Coordinate, b.Coordinate)
 }

@@ -31,6 +31,7 @@ type wireSample struct {
 	Vec         []int32 `cbor:"7,keyasint,omitempty"` // in units of placeStep, as the next two
 	Height      int32   `cbor:"8,keyasint,omitempty"`
 	Adjustment  int32   `cbor:"9,keyasint,omitempty"`
+	Room        uint64  `cbor:"10,keyasint,omitempty"` // bytes
 }
 
 var errInvalid = errors.New("telemetry: invalid sample")
@@ -69,6 +70,7 @@ func encode(node placement.NodeID, at stamp, s placement.Sample) ([]byte, error)
 		memory := uint64(s.MemoryFreeBytes)
 		w.Memory = &memory
 	}
+	w.Room = uint64(s.RoomBytes)
 	if c := s.Coordinate; c != nil {
 		for _, v := range c.Vec {
 			w.Vec = append(w.Vec, placeSteps(v))
@@ -99,6 +101,9 @@ func decode(mode cbor.DecMode, b []byte) (node placement.NodeID, at stamp, s pla
 	}
 	if w.Memory != nil && *w.Memory <= bytesMax {
 		s.MemoryFreeBytes = int64(*w.Memory)
+	}
+	if w.Room <= bytesMax {
+		s.RoomBytes = int64(w.Room)
 	}
 	c := placement.Coordinate{Height: placeSeconds(w.Height), Adjustment: placeSeconds(w.Adjustment)}
 	for _, v := range w.Vec {

@@ -82,7 +82,7 @@ func TestInvalidSamples(t *testing.T) {
 		known  string // the known values out of load, free, memory, place; "-" = refused
 	}{
 		"all":                  {map[int]any{1: "n", 2: 1, 3: 1, 4: 64, 5: 1, 6: 1, 7: vec, 8: 1, 9: -1}, "load free memory place"},
-		"later fields":         {map[int]any{1: "n", 4: 64, 10: "new", 11: []int{1, 2}, 30: map[string]int{"a": 1}}, "load"},
+		"later fields":         {map[int]any{1: "n", 4: 64, 20: "x", 11: []int{1}, 30: map[string]int{"a": 1}}, "load"},
 		"no name":              {map[int]any{4: 64}, "-"},
 		"a bad name":           {map[int]any{1: "../n", 4: 64}, "-"},
 		"a long name":          {map[int]any{1: strings.Repeat("n", 65), 4: 64}, "-"},

@@ -115,3 +115,30 @@ func TestFullVolumes(t *testing.T) {
 		s.write()
 	})
 }
+
+// A copy stays on a small volume that has room, also under a new leader, and leaves when other files fill it.
+func TestCopyLeavesFillingVolume(t *testing.T) {
+	withEdits(t, func(s *stores, edits *sync.Map, _ int) {
+		const size = 1 << 30
+		small := s.members(s.Owner(db), s.Leader())[0]
+		for _, i := range s.Nodes() {
+			edits.Store(i, volume(100*size, size))
+		}
+		edits.Store(small, volume(size/2, size))
+		s.Advance(10 * time.Second)
+		leader := s.Leader()
+		s.Stop(leader)
+		s.Restart(leader)
+		s.Advance(10 * time.Second)
+		s.whole(3)
+		holds := func() bool { return s.View(small).Chain(db).Holder(s.ID(small)) != nil }
+		if !holds() {
+			s.t.Fatal("the copy has left a volume that has room")
+		}
+
+		edits.Store(small, volume(size/16, size))
+		s.WaitFor("the copy has left", 20*time.Second, func() bool { return !holds() })
+		s.whole(3)
+		s.write()
+	})
+}

@@ -50,6 +50,8 @@ type node struct {
 	gauges []gauge // by resource
 	fullAt int64   // bytes beyond which its disk is full
 
+	roomBytes, freeBytes int64 // of its sample, if that decides fullAt; else 0
+
 	weight   float64 // relative to the largest of the open nodes
 	readings relief.Readings
 	health   float64              // 0..1; 1 if unknown
@@ -83,6 +85,8 @@ func newBound(view *placement.View, facts placement.Facts, r *scheduler.Reservat
 		}
 		if p.CapacityBytes > 0 {
 			n.fullAt = int64(view.Config.FullAt() * float64(p.CapacityBytes))
+		} else {
+			n.readVolume(facts, view.Config.FullAt())
 		}
 		if n.open {
 			b.open = append(b.open, len(b.nodes))

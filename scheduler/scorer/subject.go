@@ -233,14 +233,25 @@ func (o *offer) beats(other *offer) bool {
 	return other.node == none || c < 0 || c == 0 && o.price < other.price
 }
 
+// bytesOn returns how many bytes the copy adds to node i.
+func (s *subject) bytesOn(i int) int64 {
+	if i == s.victim {
+		return 0
+	}
+	return max(s.room[resourceBytes], s.takes[resourceBytes])
+}
+
 // offer rates node i. It does not check the rules.
 func (s *subject) offer(i int) offer {
-	n, sign, more := &s.nodes[i], 1.0, max(s.room[resourceBytes], s.takes[resourceBytes])
+	n, sign, more := &s.nodes[i], 1.0, s.bytesOn(i)
 	if i == s.victim {
-		sign, more = -1, 0
+		sign = -1
 	}
 	o := offer{node: i, ranks: s.spread.on(n), fitness: s.fitnessOn(i), unpreferred: s.current.preferences.missed(i)}
 	o.ranks[rankOver], o.ranks[rankRoom], o.ranks[rankFitness] = n.over(s.room), n.full(more), s.bar.rank(o.fitness)
+	if s.whyTight(n, more) != "" {
+		o.ranks[rankRoom] = 1
+	}
 	o.ranks[rankColocate], o.ranks[rankApart] = s.missedColocations(i), s.conflicts(i)
 	o.price = s.price(n, &s.demand, sign) + surcharge(o.fitness, o.unpreferred)
 	return o

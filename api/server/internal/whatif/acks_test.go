@@ -62,3 +62,47 @@ func TestForecastWithAcks(t *testing.T) {
 		}
 	}
 }
+
+// A forecast must move only as many copies off a full volume as it takes to make room there.
+func TestForecastOfFullVolume(t *testing.T) {
+	f := newZones(t, 1, 0, nil)
+	for i := 1; i < 5; i++ {
+		a := &fsm.Announce{
+			Node: nodeID(i), Instance: fmt.Sprint("disk-", i), Process: "run",
+			Role: placement.RoleServer, FeatureLevel: fsm.Level,
+		}
+		a.SetCapabilities(placement.Capabilities{
+			{Key: placement.CapabilityAdapter, Text: "yes"}, {Key: placement.CapabilityOwner, Text: "yes"},
+		})
+		f.do(a)
+		f.commit(f.Report(nodeID(i), true, nil)...)
+	}
+	for i := range 16 {
+		f.do(fsm.NewPutChain(chainID(i), placement.Spec{Owned: true, Acks: new(1), SizeBytes: copyBytes}))
+	}
+	leader := simcluster.Leader{Planner: scheduler.NewPlanner(), Scorer: scorer.New()}
+	for range 30 {
+		f.decide(&leader)
+		if err := f.Work(); err != nil {
+			t.Fatal(err)
+		}
+		f.commit(simcluster.PrimaryOps(&f.Machine.View().View, func(*placement.Node) bool { return true })...)
+	}
+	v := f.Machine.View()
+	full := v.Node(nodeID(1))
+	f.do(&fsm.Report{
+		Node: full.ID, Lineage: v.Lineage, Incarnation: full.Incarnation, Revision: v.Revision, NoSpace: true,
+	})
+	v = f.Machine.View()
+	before := v.Usage(full.ID)
+	in := scheduler.Input{View: &v.View, Now: v.Now, Config: v.Config, Scorer: scorer.New()}
+	in.Facts.Samples = placement.TableOf(map[placement.NodeID]placement.Sample{full.ID: {RoomBytes: before.UsedBytes}})
+	opts := whatif.Options{Bandwidth: bandwidth, MovesMax: 100, Expired: func() bool { return false }}
+	forecast, err := whatif.Run(v, in, &whatif.Change{}, opts)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if left := forecast.After.View.Usage(full.ID).Ready; left >= before.Ready || left < before.Ready/2 {
+		t.Errorf("%d of %d copies stay", left, before.Ready)
+	}
+}

@@ -110,6 +110,9 @@ func (r *reports) add(v *fsm.View, node placement.NodeID, item placement.ReportI
 		r.bodies = append(r.bodies, r.byNode[node])
 	}
 	r.byNode[node].Items = append(r.byNode[node].Items, item)
+	if n := v.Node(node); item.Phase == placement.ReportDropped && n.HasAdapter() && n.CapacityBytes == 0 {
+		r.byNode[node].NoSpace = false // else all copies would leave; the room on the volume says how many do
+	}
 }
 
 // reportOf returns an empty report of a node.

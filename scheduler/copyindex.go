@@ -4,6 +4,7 @@ import (
 	"math/bits"
 	"slices"
 
+	"github.com/holdfast-cluster/holdfast/internal/chainset"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -33,6 +34,7 @@ type similarCopies struct {
 
 	first *placement.Chain // the first of chains; nil = not looked up yet
 	print uint64           // its fingerprint
+	tie   uint64           // orders groups that gain the same; it changes with each move, so that they take turns
 }
 
 // demandKeys returns a key that similar copies share, and a fingerprint that only equal ones do.
@@ -70,6 +72,7 @@ func (g *similarCopies) sample(v *placement.View, node placement.NodeID) (c *pla
 		id := g.chains.Min()
 		g.first = v.Chain(id)
 		_, g.print = demandKeys(v, g.first, node)
+		g.tie = mix(chainset.Hash(id), int64(g.chains.Len()))
 	}
 	return g.first, g.sum == g.print*uint64(g.chains.Len()) //nolint:gosec // a length
 }

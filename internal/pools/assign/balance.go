@@ -3,9 +3,11 @@ package assign
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/chainset"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -256,21 +258,24 @@ func (m *moves) spreadAtStart() {
 	if p.roster.replacing(m.now) || m.now.Sub(p.roster.lastJoin) >= p.cooldown {
 		return
 	}
-	next := map[*worker]placement.ChainID{}
+	early := func(id placement.ChainID) bool {
+		c := p.index.chains[id]
+		return c.state == cooling && !c.starting &&
+			m.view.Owner(id).Since < p.roster.lastJoin && m.view.Chain(id).Spec.Cooldown == nil
+	}
+	next := map[*worker][]placement.ChainID{}
 	for m.mayBalance() {
 		id, most, _ := p.fills.Highest()
 		from := p.workers[id]
-		var c chain
-		var to *worker
-		m.view.OwnedOn(from.state.Node()).Ascend(next[from], func(id placement.ChainID, _ struct{}) bool {
-			next[from], c = id, p.index.chains[id]
-			o := m.view.Owner(id)
-			if c.state != cooling || c.starting || o.Since >= p.roster.lastJoin || m.view.Chain(id).Spec.Cooldown != nil {
-				return from.cooling > 0
-			}
-			to, _ = p.cheaper(&c)
-			return false
-		})
+		if next[from] == nil && from.cooling > 0 {
+			next[from] = m.scattered(from, early)
+		}
+		if len(next[from]) == 0 {
+			return
+		}
+		c := p.index.chains[next[from][0]]
+		next[from] = next[from][1:]
+		to, _ := p.cheaper(&c)
 		if to == nil || to.probation || from.open >= p.budget()/2 {
 			return
 		}
@@ -279,6 +284,18 @@ func (m *moves) spreadAtStart() {
 		}
 		m.add(&c, to, placement.YieldBalance)
 	}
+}
+
+// scattered returns the chains of a worker that keep accepts, in the order of [chainset.Set.Scatter].
+func (m *moves) scattered(w *worker, keep func(placement.ChainID) bool) []placement.ChainID {
+	var set chainset.Set
+	m.view.OwnedOn(w.state.Node()).Ascend("", func(id placement.ChainID, _ struct{}) bool {
+		if keep(id) {
+			set.Insert(id)
+		}
+		return true
+	})
+	return slices.Collect(set.Scatter)
 }
 
 // A new worker that has had no chain after tryAfter gets one, until tryUntil. Of the chains of the fullest

@@ -45,19 +45,34 @@ func (m *moves) mayGive(w *worker) bool { return m.more() && w.giving < m.pool.b
 func (m *moves) relieve(w *worker) {
 	p := m.pool
 	for _, pinned := range []bool{false, true} {
-		m.view.OwnedOn(w.state.Node()).Ascend("", func(id placement.ChainID, _ struct{}) bool {
-			cause, c := p.mustShed(w), p.index.chains[id]
-			futile := cause == placement.YieldImpaired && w.why != "" && !p.runsElsewhere(w)
-			if cause == "" || futile || !m.mayGive(w) {
-				return false
+		if m.shedsNow(w) == "" {
+			return
+		}
+		due := func(id placement.ChainID) bool {
+			c := p.index.chains[id]
+			return c.at == w && c.from == nil && !p.index.chosen[id] && (c.state == fixed) == pinned
+		}
+		for _, id := range m.scattered(w, due) {
+			cause, c := m.shedsNow(w), p.index.chains[id]
+			if cause == "" {
+				return
 			}
 			onTrial := cause == placement.YieldImpaired && m.view.Owner(id).Since > w.failing().Since
-			if c.at == w && c.from == nil && !p.index.chosen[id] && (c.state == fixed) == pinned && !onTrial {
+			if !onTrial {
 				m.moveAway(&c, cause)
 			}
-			return true
-		})
+		}
 	}
+}
+
+// shedsNow is [Pool.mustShed], but returns "" if the worker must wait, or its chains would fail elsewhere too.
+func (m *moves) shedsNow(w *worker) placement.YieldCause {
+	cause := m.pool.mustShed(w)
+	futile := cause == placement.YieldImpaired && w.why != "" && !m.pool.runsElsewhere(w)
+	if futile || !m.mayGive(w) {
+		return ""
+	}
+	return cause
 }
 
 // moveAway hands a chain over to the best sound worker, and reports whether there is one.

@@ -3,6 +3,7 @@ package assign
 import (
 	"math"
 
+	"github.com/holdfast-cluster/holdfast/internal/chainset"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -80,15 +81,16 @@ type offer struct {
 	worker   placement.Incarnation
 	class    int
 	measured bool
-	value    int64 // its load if that is measured, and else its weight
+	value    int64  // its load if that is measured, and else its weight
+	hash     uint64 // of chain
 	chain    placement.ChainID
 }
 
 func (c *chain) offer(worker placement.Incarnation) offer {
 	if c.amount.measured > 0 {
-		return offer{worker, c.class.id, true, int64(c.amount.load), c.id}
+		return offer{worker, c.class.id, true, int64(c.amount.load), chainset.Hash(c.id), c.id}
 	}
-	return offer{worker, c.class.id, false, c.amount.weight, c.id}
+	return offer{worker, c.class.id, false, c.amount.weight, chainset.Hash(c.id), c.id}
 }
 
 func (a offer) less(b offer) bool {
@@ -101,6 +103,8 @@ func (a offer) less(b offer) bool {
 		return b.measured
 	case a.value != b.value:
 		return a.value < b.value
+	case a.hash != b.hash:
+		return a.hash > b.hash
 	}
 	return a.chain > b.chain // chains are taken from the heavy end
 }
@@ -117,9 +121,9 @@ func seek(walk func(offer, func(offer) bool), pivot offer) (found offer, ok bool
 
 // lightest returns the movable chain of a worker and a class that weighs least.
 func (p *Pool) lightest(w *worker, k *class) (chain, bool) {
-	declared, ok := seek(p.offers.Ascend, offer{w.id, k.id, false, -1, ""})
+	declared, ok := seek(p.offers.Ascend, offer{w.id, k.id, false, -1, 0, ""})
 	if w.owns.measured > 0 {
-		measured, found := seek(p.offers.Ascend, offer{w.id, k.id, true, -1, ""})
+		measured, found := seek(p.offers.Ascend, offer{w.id, k.id, true, -1, 0, ""})
 		if found && (!ok || float64(measured.value) < p.unit*placement.Score(declared.value).Float()) {
 			return p.index.chains[measured.chain], true
 		}
@@ -134,10 +138,10 @@ func (p *Pool) lightest(w *worker, k *class) (chain, bool) {
 // come first. Worker 0 has the vacant ones.
 func (p *Pool) heaviest(id placement.Incarnation, k *class, most float64) (chain, bool) {
 	load := min(most-overhead*p.unit, placement.LoadMax)
-	o, ok := seek(p.offers.Descend, offer{id, k.id, true, int64(load), ""})
+	o, ok := seek(p.offers.Descend, offer{id, k.id, true, int64(load), 0, ""})
 	if !ok {
 		weight := min(most/p.unit/(1+overhead), placement.WeightMax) * float64(placement.ScoreOne)
-		o, ok = seek(p.offers.Descend, offer{id, k.id, false, int64(math.Round(weight)), ""})
+		o, ok = seek(p.offers.Descend, offer{id, k.id, false, int64(math.Round(weight)), 0, ""})
 	}
 	if !ok {
 		return chain{}, false

@@ -283,3 +283,23 @@ func TestIdleChainsSpread(t *testing.T) {
 	r.start("p", 2)
 	r.until("even", 3*time.Second, r.even)
 }
+
+// A new worker gets its chains from the whole range of names.
+func TestHandOversIgnoreNames(t *testing.T) {
+	r := started(t, 128, 1)
+	r.run(3 * time.Second)
+	newcomer := r.start("p", 1)[0]
+	r.until("two are even", time.Minute, r.even)
+	var quarters [4]int
+	seen := 0
+	r.view().Owners.Ascend("", func(_ placement.ChainID, o *placement.Owner) bool {
+		if o.Node == newcomer.node() {
+			quarters[seen/32]++
+		}
+		seen++
+		return true
+	})
+	if slices.Min(quarters[:]) < 8 || slices.Max(quarters[:]) > 24 {
+		t.Errorf("of each 32 adjacent chains, the new worker owns %v", quarters)
+	}
+}

@@ -12,11 +12,12 @@ func NextOwner(v *placement.View, c *placement.Chain, down placement.ServiceDown
 	case o.Vacant():
 		return "", placement.Refuse(placement.NoOwner, "chain %s has no owner now: %s", c.ID, v.WhyVacant(c))
 	}
+	size := ownerSizes(v)
 	next := v.Successor(c, func(n *placement.Node) int {
 		if down.On(n) {
 			return -1
 		}
-		return ownedOn(v, n.ID) + ownedPart(v, c)
+		return size.relative(n, ownedOn(v, n.ID)+ownedPart(v, c))
 	})
 	if next != nil {
 		return next.ID, placement.Verdict{}

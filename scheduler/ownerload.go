@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/holdfast-cluster/holdfast/internal/chainset"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -31,16 +32,49 @@ func ownedPart(v *placement.View, c *placement.Chain) int {
 // declaredPart is [placement.Loads.OwnerWeight] for a chain whose load is not measured.
 func declaredPart(c *placement.Chain) int64 { return c.Spec.Weight - c.Spec.Weight/10 }
 
+// nodeSizes has the load capacities of nodes, relative to their mean. A node that is missing has the size 1.
+type nodeSizes map[NodeID]float64
+
+// ownerSizes returns the sizes of the nodes that can own chains. Disks do not count, because owning takes no space.
+func ownerSizes(v *placement.View) nodeSizes {
+	var declared []*placement.Node
+	v.Nodes.Ascend("", func(_ NodeID, n *placement.Node) bool {
+		if n.LoadCapacity > 0 && n.CanOwn() {
+			declared = append(declared, n)
+		}
+		return true
+	})
+	all, size := nodeSizes{}, LoadCapacities(declared)
+	for _, n := range declared {
+		if size(n) != 1 {
+			all[n.ID] = size(n)
+		}
+	}
+	return all
+}
+
+func (s nodeSizes) of(node NodeID) float64 { return cmp.Or(s[node], 1) }
+
+// relative returns how much n owns for its size. The result is in hundredths, so that small counts stay distinct.
+func (s nodeSizes) relative(n *placement.Node, owned int) int {
+	if len(s) == 0 {
+		return owned
+	}
+	return int(min(100*float64(owned)/s.of(n.ID), math.MaxInt/2))
+}
+
 // ownerLevels finds hand-overs that level loads, either of measured chains or of the others. They
 // copy nothing, so they come before moves of copies.
 type ownerLevels struct {
 	rules    *pass // knows what holds a chain back
 	view     *placement.View
+	counted  bool                         // no load is measured, so each chain weighs 1 on its owner
 	declared bool                         // hand over the chains whose load is not measured
+	unequal  bool                         // scores or load capacities differ, so some nodes may be unable to own their share
 	open     []placement.NodeID           // the nodes that may get chains
-	load     map[placement.NodeID]float64 // of these, per capacity
-	size     func(placement.NodeID) float64
-	mean     float64 // of load
+	weight   map[placement.NodeID]float64 // of these
+	size     map[placement.NodeID]float64
+	mean     float64 // weight per size
 	lag      lagFunc // nil = no member lags
 
 	helped map[placement.NodeID]bool // the results of helps
@@ -56,19 +90,61 @@ const ownerLoadBand = 0.07
 // negative one does not take part.
 func newOwnerLevels(rules *pass, weight func(placement.NodeID) int64) *ownerLevels {
 	v := rules.view
-	l := &ownerLevels{rules: rules, view: v, load: map[NodeID]float64{}, helped: map[NodeID]bool{}}
+	l := &ownerLevels{rules: rules, view: v, weight: map[NodeID]float64{}, helped: map[NodeID]bool{}}
+	l.size = map[NodeID]float64{}
+	l.counted = v.Loads.Chains == nil
 	v.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
-		if n.CanOwn() && n.Open() && !n.Leaving() && !n.Impaired() && weight(id) >= 0 {
+		takes := n.Open() || (l.counted && n.Eligibility == placement.Eligible)
+		if n.CanOwn() && takes && !n.Leaving() && !n.Impaired() && weight(id) >= 0 {
 			l.open = append(l.open, id)
+			l.weight[id] = float64(weight(id))
 		}
 		return true
 	})
-	l.size = sizes(v, l.open)
+	if l.counted {
+		l.shareCounts()
+		return l
+	}
+	size := sizes(v, l.open)
 	for _, id := range l.open {
-		l.load[id] = float64(weight(id)) / l.size(id)
-		l.mean += l.load[id] / float64(len(l.open))
+		l.size[id] = size(id)
+		l.mean += l.load(id) / float64(len(l.open))
 	}
 	return l
+}
+
+// shareCounts sets the sizes and the mean for counted chains, which nodes share by load capacity and node weight.
+func (l *ownerLevels) shareCounts() {
+	capacity := ownerSizes(l.view)
+	l.unequal = len(capacity) > 0 || l.view.OwnerScore != nil
+	var chains, size float64
+	for _, id := range l.open {
+		n := l.view.Node(id)
+		l.size[id] = capacity.of(id) * n.Weight.Float()
+		if !l.shunned(n) {
+			chains += l.weight[id]
+			size += l.size[id]
+		}
+	}
+	if size == 0 {
+		l.open = nil
+		return
+	}
+	l.mean = chains / size
+}
+
+// load returns the weight of a node for its size.
+func (l *ownerLevels) load(node NodeID) float64 { return l.loadWith(node, 0) }
+
+func (l *ownerLevels) loadWith(node NodeID, more float64) float64 {
+	return (l.weight[node] + more) / max(l.size[node], 1e-6)
+}
+
+// share returns how many counted chains a node should own, and by how much it may exceed that: a tenth, but at least
+// one chain. The band is wider than ownerLoadBand, because a count only estimates the load.
+func (l *ownerLevels) share(node NodeID) (share, band float64) {
+	share = l.mean * l.size[node]
+	return share, max(share/10, 1)
 }
 
 // sizes returns the capacities by which loads are compared, see [LoadCapacities].
@@ -91,30 +167,29 @@ type ownedLoad struct {
 	chain  *placement.Chain
 	owner  *placement.Owner
 	weight float64
-	cools  bool // it may be handed over only when its cooldown has ended
+	hash   uint64 // orders chains of the same weight
+	cools  bool   // it may be handed over only when its cooldown has ended
 }
 
 // ownedBy returns the chains that a node owns and may hand over, the heaviest first.
 func (l *ownerLevels) ownedBy(node placement.NodeID) []ownedLoad {
 	var list []ownedLoad
+	process := l.view.Node(node).Incarnation
 	l.view.OwnedOn(node).Ascend("", func(id placement.ChainID, _ struct{}) bool {
-		load, measured := l.view.Measured(id)
+		_, measured := l.view.Measured(id)
 		c, o := l.view.Chain(id), l.view.Owner(id)
-		if measured == l.declared || o.Yielding != "" || !c.Wanted(node) {
+		if (!l.counted && measured == l.declared) || o.Incarnation != process || o.Yielding != "" || !c.Wanted(node) {
 			return true
 		}
 		hold := l.rules.held(levelingOwners, c)
-		weight := declaredPart(c)
-		if measured {
-			weight = l.view.Loads.OwnerWeight(load)
-		}
+		weight := ownedPart(l.view, c)
 		if weight > 0 && (hold == "" || hold == GateCooldown) {
-			list = append(list, ownedLoad{c, o, float64(weight), hold == GateCooldown})
+			list = append(list, ownedLoad{c, o, float64(weight), chainset.Hash(id), hold == GateCooldown})
 		}
 		return true
 	})
 	slices.SortFunc(list, func(a, b ownedLoad) int {
-		return cmp.Or(cmp.Compare(b.weight, a.weight), cmp.Compare(a.chain.ID, b.chain.ID))
+		return cmp.Or(cmp.Compare(b.weight, a.weight), cmp.Compare(a.hash, b.hash))
 	})
 	return list
 }
@@ -122,44 +197,77 @@ func (l *ownerLevels) ownedBy(node placement.NodeID) []ownedLoad {
 // successor returns the least loaded node to which x should be handed over, or "" if that would
 // not level the load.
 func (l *ownerLevels) successor(x *ownedLoad) placement.NodeID {
-	from, known := l.load[x.owner.Node]
-	if !known {
-		return ""
-	}
-	next, least := placement.NodeID(""), from-ownerLoadBand/2*l.mean
+	next, least := placement.NodeID(""), math.Inf(1)
 	for i := range x.chain.Holders {
 		id := x.chain.Holders[i].Node
-		load, open := l.load[id]
-		if load += x.weight / l.size(id); open && load < least && id != x.owner.Node &&
-			x.owner.BackedOff(id, l.rules.Now) == nil && l.view.MayOwn(x.chain, id).OK() && l.fit(x.chain, id) &&
-			mayRefill(l.view, x.chain, l.view.Node(id)) {
+		if _, open := l.weight[id]; !open || id == x.owner.Node {
+			continue
+		}
+		if load := l.loadWith(id, x.weight); load < least && l.mayTake(x, id) {
 			next, least = id, load
 		}
+	}
+	if next == "" || !l.hasRoom(x, next) {
+		return ""
 	}
 	return next
 }
 
-// fit reports whether the copy of c on node lags little enough for a hand-over.
-func (l *ownerLevels) fit(c *placement.Chain, node placement.NodeID) bool {
-	if c.Spec.Acks == nil || l.lag == nil {
-		return true
+// mayTake reports whether node can take x over now, and is expected to keep it.
+func (l *ownerLevels) mayTake(x *ownedLoad, node NodeID) bool {
+	c := x.chain
+	if m := c.Rebalance(); m != nil && m.From == node {
+		return false
 	}
-	_, fit := l.lag(c, node)
-	return fit
+	return x.owner.BackedOff(node, l.rules.Now) == nil && l.view.MayOwn(c, node).OK() &&
+		lagsAtMost(c, node, l.lag, placement.LagSmall) && l.rules.mayRefill(c, l.view.Node(node))
+}
+
+// hasRoom reports whether node has so little load that x would not leave it again. If some nodes cannot own their
+// share, the others must own more. Then it is enough that node owns clearly less than the present owner.
+func (l *ownerLevels) hasRoom(x *ownedLoad, node NodeID) bool {
+	from := l.load(x.owner.Node)
+	if !l.counted {
+		return l.loadWith(node, x.weight) < from-ownerLoadBand/2*l.mean
+	}
+	share, band := l.share(node)
+	owned := l.weight[node] + x.weight
+	return owned <= share+band/2 || (l.unequal && owned <= from*l.size[node]-band)
 }
 
 // least returns the load of the least loaded node.
 func (l *ownerLevels) least() float64 {
 	least := math.Inf(1)
 	for _, id := range l.open {
-		least = min(least, l.load[id])
+		least = min(least, l.load(id))
 	}
 	return least
 }
 
 // high reports whether node has enough load for hand-overs to begin.
 func (l *ownerLevels) high(node placement.NodeID) bool {
-	return l.load[node]-l.least() > ownerLoadBand*l.mean
+	if l.counted {
+		share, band := l.share(node)
+		return l.weight[node]-share > band
+	}
+	return l.load(node)-l.least() > ownerLoadBand*l.mean
+}
+
+// relieved reports whether node has handed over enough.
+func (l *ownerLevels) relieved(node NodeID) bool {
+	if l.counted {
+		share, _ := l.share(node)
+		return l.weight[node]-share < 1
+	}
+	return l.load(node) <= (1+ownerLoadBand/2)*l.mean
+}
+
+// shift moves weight from one node to another, which may take no part.
+func (l *ownerLevels) shift(from, to NodeID, weight float64) {
+	l.weight[from] -= weight
+	if _, open := l.weight[to]; open {
+		l.weight[to] += weight
+	}
 }
 
 // helps reports whether a hand-over will relieve node, now or when a cooldown ends.
@@ -171,13 +279,21 @@ func (l *ownerLevels) helps(node placement.NodeID) bool {
 	return l.helped[node]
 }
 
-// balanceLoad plans the hand-overs that level the loads of nodes. Once those of measured chains have
-// done what they can, those of the other chains follow. They change nothing for the measured ones,
-// so the two cannot work against each other.
-func (p *ownerPass) balanceLoad() {
-	weight := func(id placement.NodeID) int64 { return int64(p.count(p.view.Node(id))) }
+// balanceAmong levels the loads of the nodes with an adapter, or of the others: no chain can go from one kind to the
+// other. Once the hand-overs of measured chains have done what they can, those of the other chains follow. They change
+// nothing for the measured ones, so the two cannot work against each other.
+func (p *ownerPass) balanceAmong(adapters bool) {
+	weight := func(id placement.NodeID) int64 {
+		if owned, ok := p.owned[id]; ok && p.primaries(p.view.Node(id)) == adapters {
+			return int64(owned)
+		}
+		return -1
+	}
 	before := len(p.plan.HandOvers)
 	p.level(newOwnerLevels(p.rules, weight))
+	if p.view.Loads.Chains == nil {
+		return
+	}
 	if idle := idleWeights(p.view); len(idle) > 0 && len(p.plan.HandOvers) == before {
 		l := newOwnerLevels(p.rules, func(id placement.NodeID) int64 { return weight(id) - idle[id] })
 		l.declared = true
@@ -221,12 +337,14 @@ func idleWeights(v *placement.View) map[placement.NodeID]int64 {
 func (p *ownerPass) level(l *ownerLevels) {
 	l.lag = p.Lag
 	nodes := slices.Clone(l.open)
-	slices.SortStableFunc(nodes, func(a, b placement.NodeID) int { return cmp.Compare(l.load[b], l.load[a]) })
+	slices.SortStableFunc(nodes, func(a, b placement.NodeID) int { return cmp.Compare(l.load(b), l.load(a)) })
+	begun := l.countBegun()
 	for _, node := range nodes {
-		if !l.high(node) {
+		left := handOversMax - begun[node]
+		goesOn := begun[node] > 0 && !l.relieved(node)
+		if left <= 0 || (!goesOn && !l.high(node)) {
 			continue
 		}
-		left := handOversMax
 		for _, x := range l.ownedBy(node) {
 			if x.cools {
 				continue
@@ -236,11 +354,30 @@ func (p *ownerPass) level(l *ownerLevels) {
 				continue
 			}
 			p.plan.HandOvers = append(p.plan.HandOvers, OwnerHandOver{x.chain.ID, next, placement.YieldBalance})
-			l.load[node] -= x.weight / l.size(node)
-			l.load[next] += x.weight / l.size(next)
-			if left--; left == 0 || l.load[node] <= (1+ownerLoadBand/2)*l.mean {
+			l.shift(node, next, x.weight)
+			left--
+			if left == 0 || l.relieved(node) {
 				break
 			}
 		}
 	}
+}
+
+// countBegun counts the chains that overloaded nodes are handing over for their successors, as measured loads do
+// already. It returns their number by node.
+func (l *ownerLevels) countBegun() map[NodeID]int {
+	begun := map[NodeID]int{}
+	for _, node := range l.open {
+		if !l.counted || !l.high(node) {
+			continue
+		}
+		l.view.OwnedOn(node).Ascend("", func(id ChainID, _ struct{}) bool {
+			if o := l.view.Owner(id); o.Yielding != "" {
+				l.shift(node, o.To, 1)
+				begun[node]++
+			}
+			return true
+		})
+	}
+	return begun
 }

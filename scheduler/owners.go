@@ -55,7 +55,7 @@ const (
 )
 
 // Owners plans the owners of chains (docs/concepts/ownership.md). A vacant chain goes to the holder that
-// owns least for its weight. Nodes that are about to stop, or are impaired, hand over what they own.
+// owns least for its weight and load capacity. Nodes that are about to stop, or are impaired, hand over what they own.
 // A chain with acks is handed over only at a small lag, and never granted here: that needs seals.
 func Owners(in OwnerInput) OwnerPlan {
 	if !in.View.NodesOwn() {
@@ -78,6 +78,7 @@ func Owners(in OwnerInput) OwnerPlan {
 	if len(p.owned)+len(p.down) == 0 {
 		return OwnerPlan{}
 	}
+	p.size = ownerSizes(&view)
 	p.grantVacant()
 	adapters := false
 	view.EachNodeLease(func(process placement.Incarnation, lease placement.Lease) bool {
@@ -85,11 +86,11 @@ func Owners(in OwnerInput) OwnerPlan {
 		adapters = adapters || n.HasAdapter()
 		switch {
 		case n.Leaving() || in.Stopping[process]:
-			p.handOver(lease.Node, process, placement.YieldLeaving, handOversMax)
+			p.handOver(lease.Node, process, placement.YieldLeaving)
 		case n.Impaired():
-			p.handOver(lease.Node, process, placement.YieldImpaired, handOversMax)
+			p.handOver(lease.Node, process, placement.YieldImpaired)
 		case n.HasAdapter():
-			p.handOver(lease.Node, process, placement.YieldCopyGone, handOversMax)
+			p.handOver(lease.Node, process, placement.YieldCopyGone)
 		}
 		return true
 	})
@@ -107,37 +108,27 @@ func Owners(in OwnerInput) OwnerPlan {
 type ownerPass struct {
 	OwnerInput
 	view   *placement.View // at the time of the pass
-	rules  *pass           // only for [pass.held]; it has no index and no scores
+	rules  *pass           // knows holds, floor and gap; it has no index and no scorer
 	plan   OwnerPlan
 	owned  ownedByNode              // the nodes that may become owners
 	down   ownedByNode              // those that may only as a last resort
 	grants map[placement.NodeID]int // index in plan.Grants
-
-	adapters  bool    // balance looks at the nodes with an adapter, or at the others
-	perWeight float64 // how many chains balanced nodes own per weight
+	size   nodeSizes
 }
 
 // ownedByNode is how much nodes own after the plan. See ownedOn.
 type ownedByNode map[placement.NodeID]int
 
-// with returns how much a node would own with c after the plan, or -1 if it is not among the
+// with returns how much a node would own for its size with c after the plan, or -1 if it is not among the
 // candidates.
 func (p *ownerPass) with(c *placement.Chain, candidates ownedByNode) func(*placement.Node) int {
 	part := ownedPart(p.view, c)
 	return func(n *placement.Node) int {
 		if count, ok := candidates[n.ID]; ok {
-			return count + part
+			return p.size.relative(n, count+part)
 		}
 		return -1
 	}
-}
-
-// count returns how much n owns after the plan, or -1 if it takes no part in this balance.
-func (p *ownerPass) count(n *placement.Node) int {
-	if count, ok := p.owned[n.ID]; ok && p.primaries(n) == p.adapters {
-		return count
-	}
-	return -1
 }
 
 // grantVacant gives vacant chains an owner.
@@ -184,21 +175,18 @@ func (p *ownerPass) awaitsBetterCopy(c *placement.Chain, n *placement.Node) bool
 	}
 	score, known := p.view.OwnerScore(c, n)
 	isNew := p.Now < c.Holder(n.ID).Since.Add(firstOwnerWait)
-	if !known || !isNew || reachesFloor(p.view, c, n) {
+	if !known || !isNew || !p.rules.belowFloor(c, score) {
 		return false
 	}
+	r := p.rules.newRuling(proposal{kind: handingOver, chain: c, from: n.ID, score: score})
 	return slices.ContainsFunc(c.Holders, func(h placement.Holder) bool {
-		other := p.view.Node(h.Node)
-		if !other.CanOwn() {
-			return false
-		}
-		its, _ := p.view.OwnerScore(c, other)
-		return its > score+p.view.Config.GapFor(c.Spec)
+		return p.view.Node(h.Node).CanOwn() && r.betterOwner(h.Node)
 	})
 }
 
-// handOver asks for up to limit hand-overs of a process. Those that have not ended count.
-func (p *ownerPass) handOver(node placement.NodeID, process placement.Incarnation, cause placement.YieldCause, limit int) {
+// handOver asks for up to handOversMax hand-overs of a process. Those that have not ended count.
+func (p *ownerPass) handOver(node placement.NodeID, process placement.Incarnation, cause placement.YieldCause) {
+	limit := handOversMax
 	p.view.OwnedOn(node).Ascend("", func(id placement.ChainID, _ struct{}) bool {
 		o, c := p.view.Owner(id), p.view.Chain(id)
 		switch {
@@ -207,18 +195,11 @@ func (p *ownerPass) handOver(node placement.NodeID, process placement.Incarnatio
 		case o.Yielding != "":
 			limit--
 			return limit > 0
-		case cause == placement.YieldCopyGone && c.Wanted(node),
-			cause == placement.YieldBalance && (p.rules.held(levelingOwners, c) != "" || !c.Wanted(node)):
+		case cause == placement.YieldCopyGone && c.Wanted(node):
 			return true
 		}
-		var next *placement.Node
-		if cause == placement.YieldBalance {
-			next = p.view.Successor(c, within(c, p.Lag, placement.LagSmall, p.reachingFloor(c)))
-		} else {
-			next = successor(p.view, c, p.Lag, p.with(c, p.owned))
-		}
-		if next == nil || cause == placement.YieldBalance && !p.hasRoom(node, next) ||
-			cause == placement.YieldImpaired && next.Impaired() && c.Wanted(node) {
+		next := successor(p.view, c, p.Lag, p.with(c, p.owned))
+		if next == nil || (cause == placement.YieldImpaired && next.Impaired() && c.Wanted(node)) {
 			return true
 		}
 		p.plan.HandOvers = append(p.plan.HandOvers, OwnerHandOver{id, next.ID, cause})
@@ -231,24 +212,17 @@ func (p *ownerPass) handOver(node placement.NodeID, process placement.Incarnatio
 	})
 }
 
-// reachingFloor is [ownerPass.with] for the nodes to which balance may hand c over.
-func (p *ownerPass) reachingFloor(c *placement.Chain) func(*placement.Node) int {
-	with := p.with(c, p.owned)
-	return func(n *placement.Node) int {
-		if !mayRefill(p.view, c, n) {
-			return -1
-		}
-		return with(n)
-	}
-}
-
 // mayRefill reports whether the scores of users let balance hand c over to n.
-func mayRefill(v *placement.View, c *placement.Chain, n *placement.Node) bool {
-	reaches := reachesFloor(v, c, n)
-	if !reaches || v.OwnerScore == nil || !relief.Paced(v) {
+func (p *pass) mayRefill(c *placement.Chain, n *placement.Node) bool {
+	v := p.view
+	if v.OwnerScore == nil {
+		return true
+	}
+	score, known := v.OwnerScore(c, n)
+	reaches := known && !p.belowFloor(c, score)
+	if !reaches || !relief.Paced(v) {
 		return reaches
 	}
-	score, _ := v.OwnerScore(c, n)
 	from := placement.ScoreOne
 	if o := v.Owner(c.ID); !o.Vacant() && v.Node(o.Node) != nil {
 		from, _ = v.OwnerScore(c, v.Node(o.Node))
@@ -260,28 +234,19 @@ func mayRefill(v *placement.View, c *placement.Chain, n *placement.Node) bool {
 	return !rests && !relief.Warm(v, score, from, v.Config.FloorFor(c.Spec), v.Config.GapFor(c.Spec))
 }
 
-// reachesFloor reports whether no score of a user speaks against n as the owner of c, and none is awaited.
-func reachesFloor(v *placement.View, c *placement.Chain, n *placement.Node) bool {
-	if v.OwnerScore == nil {
-		return true
-	}
-	score, known := v.OwnerScore(c, n)
-	return known && (score == placement.NoScore || score >= v.Config.FloorFor(c.Spec))
-}
-
 // shunnedSample is how many chains of a node decide whether it is shunned.
 const shunnedSample = 32
 
 // shunned reports whether n owns nothing, and seems to be below the floor for all of its chains. It then has
 // no share. Otherwise the other nodes would exceed theirs, and every pass would search all their chains in vain.
-func (p *ownerPass) shunned(n *placement.Node) bool {
-	if p.view.OwnerScore == nil || p.count(n) > 0 {
+func (l *ownerLevels) shunned(n *placement.Node) bool {
+	if l.view.OwnerScore == nil || l.weight[n.ID] > 0 {
 		return false
 	}
 	low, reaches := 0, false
-	p.view.ChainsOn(n.ID, func(c *placement.Chain, _ *placement.Holder) bool {
+	l.view.ChainsOn(n.ID, func(c *placement.Chain, _ *placement.Holder) bool {
 		if c.Spec.Owned {
-			reaches = mayRefill(p.view, c, n)
+			reaches = l.rules.mayRefill(c, n)
 			low++
 		}
 		return !reaches && low < shunnedSample
@@ -306,63 +271,4 @@ func (p *ownerPass) limitRefills() {
 		refilled[h.To] = true
 		return again
 	})
-}
-
-// balanceAmong balances the nodes with an adapter, or the others. No chain can go from one kind to the other.
-func (p *ownerPass) balanceAmong(adapters bool) {
-	if p.adapters = adapters; p.view.Loads.Chains != nil {
-		p.balanceLoad()
-	} else {
-		p.balance()
-	}
-}
-
-// balance asks nodes that own more than their share to hand over the rest. Only nodes that
-// take new chains take part; the others keep what they own.
-func (p *ownerPass) balance() {
-	total, weights := 0, 0.0
-	p.eachBalanced(func(n *placement.Node, owned int) {
-		if !p.shunned(n) {
-			total += owned
-			weights += n.Weight.Float()
-		}
-	})
-	if weights == 0 {
-		return
-	}
-	p.perWeight = float64(total) / weights
-	p.eachBalanced(func(n *placement.Node, owned int) {
-		share, band := p.share(n)
-		if over := float64(owned) - share; over > band {
-			p.handOver(n.ID, n.Incarnation, placement.YieldBalance, min(int(over), handOversMax))
-		}
-	})
-}
-
-func (p *ownerPass) eachBalanced(visit func(n *placement.Node, owned int)) {
-	p.view.Nodes.Ascend("", func(_ placement.NodeID, n *placement.Node) bool {
-		if owned := p.count(n); owned >= 0 && n.Eligibility == placement.Eligible && !n.Leaving() && !n.Impaired() {
-			visit(n, owned)
-		}
-		return true
-	})
-}
-
-// share returns how many chains a node should own, and by how much it may exceed that: a
-// tenth, but at least one chain.
-func (p *ownerPass) share(n *placement.Node) (share, band float64) {
-	share = p.perWeight * n.Weight.Float()
-	return share, max(share/10, 1)
-}
-
-// hasRoom reports whether balance may hand another chain over from a node to n. If scores keep some nodes from
-// owning their share, the others must own more. Then it is enough that n owns clearly less than from.
-func (p *ownerPass) hasRoom(from placement.NodeID, n *placement.Node) bool {
-	share, band := p.share(n)
-	limit := share + band/2
-	if p.view.OwnerScore != nil {
-		level := float64(p.owned[from]) / max(p.view.Node(from).Weight.Float(), 1e-6)
-		limit = max(limit, level*n.Weight.Float()-band)
-	}
-	return n.Eligibility == placement.Eligible && !n.Impaired() && float64(p.count(n)+1) <= limit
 }

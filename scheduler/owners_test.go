@@ -33,10 +33,13 @@ func newFleet(t testing.TB, nodes int) *fleet {
 }
 
 // join starts a node. service is "yes" if it can own chains.
-func (f *fleet) join(id placement.NodeID, service string) {
+func (f *fleet) join(id placement.NodeID, service string, changes ...func(*fsm.Announce)) {
 	f.Helper()
 	a := &fsm.Announce{Node: id, Instance: string(id), Process: "1", Role: placement.RoleServer, FeatureLevel: fsm.Level}
 	a.SetCapabilities(placement.Capabilities{{Key: placement.CapabilityEmptyCopies, Text: "ready"}, {Key: placement.CapabilityOwner, Text: service}})
+	for _, change := range changes {
+		change(a)
+	}
 	f.do(a)
 	if _, err := f.Do(f.Report(id, true, nil)...); err != nil {
 		f.Fatal(err)
@@ -298,5 +301,58 @@ func TestUnmeasuredOwnersAreEven(t *testing.T) {
 		if n := v.OwnedOn(node).Len(); n < 18 || n > 22 {
 			t.Errorf("node %s owns %d of 60 chains", node, n)
 		}
+	}
+}
+
+// O12: without measured loads, grants and hand-overs follow load capacities, and ignore the sizes of disks.
+func TestOwnersFollowLoadCapacities(t *testing.T) {
+	for _, late := range []bool{false, true} {
+		f := newFleet(t, 0)
+		f.join("n1", "yes", func(a *fsm.Announce) { a.LoadCapacity = 1000 })
+		f.join("n2", "yes", func(a *fsm.Announce) { a.LoadCapacity = 4000 })
+		f.silent["n2"] = late
+		f.create(placement.Spec{}, "a", 30, "n1", "n2")
+		f.settle()
+		f.silent["n2"] = false
+		f.Clock = f.Clock.Add(time.Hour)
+		if n := f.settle(); n > 24 || (n > 0 && !late) {
+			t.Errorf("%d hand-overs; the large node came late: %v", n, late)
+		}
+		f.owns(0, 6, 24)
+	}
+
+	f := newFleet(t, 0)
+	f.join("n1", "yes", func(a *fsm.Announce) { a.CapacityBytes = 1 << 40 })
+	f.join("n2", "yes", func(a *fsm.Announce) { a.CapacityBytes = 4 << 40 })
+	f.create(placement.Spec{}, "a", 30, "n1", "n2")
+	f.settle()
+	f.Clock = f.Clock.Add(time.Hour)
+	f.settle()
+	f.owns(0, 15, 15)
+}
+
+// A node that returns gets owners of each table, and open hand-overs are not requested a second time.
+func TestHandOversIgnoreNames(t *testing.T) {
+	f := newFleet(t, 2)
+	f.silent["n2"] = true
+	f.create(placement.Spec{}, "events", 32, "n1", "n2")
+	f.create(placement.Spec{}, "users", 32, "n1", "n2")
+	f.settle()
+	f.silent["n2"] = false
+	f.Clock = f.Clock.Add(time.Hour)
+	plan, events := f.plan(), 0
+	for _, h := range plan.HandOvers {
+		if h.Chain < "users" {
+			events++
+		}
+	}
+	if len(plan.HandOvers) != 32 || events < 8 || events > 24 {
+		t.Errorf("%d of %d hand-overs are of the first table, want about half of 32", events, len(plan.HandOvers))
+	}
+	if _, err := f.Do(simcluster.OwnerOps(plan)...); err != nil {
+		t.Fatal(err)
+	}
+	if more := f.plan().HandOvers; len(more) > 0 {
+		t.Errorf("%d more hand-overs while the first ones are open", len(more))
 	}
 }

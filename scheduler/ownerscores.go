@@ -136,6 +136,11 @@ func (p *pass) examineOwner(c *placement.Chain) {
 	}
 }
 
+// betterOwner reports whether node is better than the owner by more than the gap.
+func (r *ruling) betterOwner(node NodeID) bool {
+	return r.p.scoreAsOwner(r.chain, node) > r.score+r.gap
+}
+
 // findOwner reports whether a holder that can take over is better than the owner by the gap, and takes the best.
 func (r *ruling) findOwner() bool {
 	p, c := r.p, r.chain
@@ -147,7 +152,7 @@ func (r *ruling) findOwner() bool {
 	})
 	better := false
 	next := p.view.Successor(c, func(n *placement.Node) int {
-		if p.scoreAsOwner(c, n.ID) <= r.score+r.gap || n.Impaired() || n.Eligibility != placement.Eligible {
+		if !r.betterOwner(n.ID) || n.Impaired() || n.Eligibility != placement.Eligible {
 			return -1
 		}
 		if !r.query.includes(n.ID) {

@@ -12,15 +12,20 @@ type lagFunc = func(*placement.Chain, placement.NodeID) (lag time.Duration, fit 
 // within returns owned, but with -1 for the nodes whose copy of c is not fit to take over, or lags by more
 // than limit (docs/internals/rules.md#r5).
 func within(c *placement.Chain, lag lagFunc, limit time.Duration, owned func(*placement.Node) int) func(*placement.Node) int {
-	if c.Spec.Acks == nil || lag == nil {
-		return owned
-	}
 	return func(n *placement.Node) int {
-		if behind, fit := lag(c, n.ID); !fit || behind > limit {
+		if !lagsAtMost(c, n.ID, lag, limit) {
 			return -1
 		}
 		return owned(n)
 	}
+}
+
+func lagsAtMost(c *placement.Chain, node NodeID, lag lagFunc, limit time.Duration) bool {
+	if c.Spec.Acks == nil || lag == nil {
+		return true
+	}
+	behind, fit := lag(c, node)
+	return fit && behind <= limit
 }
 
 // successor is [placement.View.Successor] for an owner that has to go. Clients wait until the successor of

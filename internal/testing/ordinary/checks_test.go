@@ -36,6 +36,35 @@ func (d *day) checkPlacement() error {
 			return fmt.Errorf("use of %s: %w", chain, err)
 		}
 	}
+	return d.checkOwners()
+}
+
+// checkOwners checks that owners follow the sizes of the hosts. A good host must not own clearly more than its share
+// while another one, which has a copy of one of these chains, lacks a whole chain of its own share.
+func (d *day) checkOwners() error {
+	if d.copies == 1 || (d.evictShare != 0 && d.low != 0) {
+		return nil // owners have no choice, or the user has asked that hosts rest
+	}
+	owners := map[string]int{}
+	owned := map[int]int{}
+	good := d.goodHosts()
+	for _, chain := range d.chains {
+		if owner := d.cluster.Owner(chain); slices.Contains(good, owner) {
+			owners[chain] = owner
+			owned[owner]++
+		}
+	}
+	surplus := func(host int) int { return owned[host] - d.shareOf(host, good, len(owners)) }
+	for chain, owner := range owners {
+		if surplus(owner) <= 1+owned[owner]/10 {
+			continue
+		}
+		for _, host := range d.work.holders(chain) {
+			if slices.Contains(good, host) && surplus(host) < 0 {
+				return fmt.Errorf("owners: %s does not go from %d to %d: %v", chain, owner, host, owned)
+			}
+		}
+	}
 	return nil
 }
 

@@ -281,7 +281,8 @@ func TestUnfitBestNodeShowsItsFitness(t *testing.T) {
 // Moves that pay only together must all wait for evict_after once, before the first. Room for a repair never waits.
 func TestMovesWaitTogether(t *testing.T) {
 	const swap = "chain a desired=1 weight=5 size_bytes=10 : n1\nchain b desired=1 weight=5 size_bytes=10 : n1\n" +
-		"chain c desired=1 weight=3 size_bytes=10 : n2\nchain d desired=1 weight=3 size_bytes=10 : n2\n"
+		"chain c desired=1 weight=3 size_bytes=10 : n2\n" +
+		"chain d desired=1 weight=3 size_bytes=10 policy=pinned : n2\n" // else it could follow in place of its equal
 	for _, tc := range []struct {
 		name, scene string
 		wait        time.Duration

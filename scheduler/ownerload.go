@@ -70,7 +70,7 @@ type ownerLevels struct {
 	view     *placement.View
 	counted  bool                         // no load is measured, so each chain weighs 1 on its owner
 	declared bool                         // hand over the chains whose load is not measured
-	unequal  bool                         // scores or load capacities differ, so some nodes may be unable to own their share
+	unequal  bool                         // scores or load capacities may keep a node from owning its share
 	open     []placement.NodeID           // the nodes that may get chains
 	weight   map[placement.NodeID]float64 // of these
 	size     map[placement.NodeID]float64

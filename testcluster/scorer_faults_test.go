@@ -357,8 +357,10 @@ func TestSlowScorer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startFaulty(t, 5, scorerKinds["simple"])
 		followers := s.followers()
-		for i := range 60 {
-			s.place(fmt.Sprintf("c%02d", i), false, followers[1], followers[2])
+		chains := make([]string, 60)
+		for i := range chains {
+			chains[i] = fmt.Sprintf("c%02d", i)
+			s.place(chains[i], false, followers[1], followers[2])
 		}
 		slow := func(scheduler.ChainID) { time.Sleep(50 * time.Millisecond) } // simulated time
 		s.set(s.only(followers[:3]...), slow)
@@ -367,7 +369,8 @@ func TestSlowScorer(t *testing.T) {
 		s.WaitFor("its copies", 5*time.Second, func() bool { return slices.Equal(s.on("z"), followers[:3]) })
 
 		s.set(s.only(followers[0], followers[1], followers[3]), slow)
-		s.WaitFor("an eviction", 10*time.Second, func() bool { return !slices.Contains(s.on("c00"), followers[2]) })
+		evicted := func(chain string) bool { return !slices.Contains(s.on(chain), followers[2]) }
+		s.WaitFor("an eviction", 10*time.Second, func() bool { return slices.ContainsFunc(chains, evicted) })
 		if f := s.finding(s.Leader(), "scorer-late"); f != nil {
 			t.Errorf("a slow scorer has the finding %+v", f)
 		}

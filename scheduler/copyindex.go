@@ -31,6 +31,7 @@ type similarCopies struct {
 	key    uint64
 	chains chainSet
 	sum    uint64 // of the fingerprints of the copies
+	weight int64  // of all the copies
 
 	first *placement.Chain // the first of chains; nil = not looked up yet
 	print uint64           // its fingerprint
@@ -111,9 +112,11 @@ func (a *workIndex) indexCopies(c *placement.Chain, nodes []*placement.Node, put
 		if g.first = nil; put {
 			g.chains.Insert(c.ID)
 			g.sum += fingerprint
+			g.weight += a.view.WeightOn(c, h.Node)
 		} else {
 			g.chains.Delete(c.ID)
 			g.sum -= fingerprint
+			g.weight -= a.view.WeightOn(c, h.Node)
 			s.prune(all, g)
 		}
 	}

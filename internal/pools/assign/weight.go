@@ -103,7 +103,7 @@ func (a offer) less(b offer) bool {
 		return b.measured
 	case a.value != b.value:
 		return a.value < b.value
-	case a.hash != b.hash:
+	case a.worker != 0 && a.hash != b.hash: // vacant chains go to the workers in turn, which spreads adjacent ids
 		return a.hash > b.hash
 	}
 	return a.chain > b.chain // chains are taken from the heavy end

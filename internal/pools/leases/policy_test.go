@@ -247,9 +247,18 @@ func TestTimesOfAPool(t *testing.T) {
 	r := started(t, 4, 1)
 	r.workers[0].stubborn = true
 	r.start("p", 1)
-	r.until("asked", 2*time.Second, func() bool { return r.first(r.workers[0]).Yielding != "" })
+	var asked placement.ChainID
+	r.until("asked", 2*time.Second, func() bool {
+		r.view().Owners.Ascend("", func(id placement.ChainID, o *placement.Owner) bool {
+			if o.Yielding != "" {
+				asked = id
+			}
+			return asked == ""
+		})
+		return asked != ""
+	})
 	r.set(placement.PoolSettings{HandoverTimeout: 2 * time.Second})
-	revoked := func() bool { return r.first(r.workers[0]).Revoked }
+	revoked := func() bool { return r.view().Owner(asked).Revoked }
 	justAfter(t, "revoked", r.until("revoked", time.Minute, revoked), 2*time.Second)
 
 	r = started(t, 12, 1)

@@ -4,6 +4,7 @@ import (
 	"math/bits"
 	"slices"
 
+	"github.com/holdfast-cluster/holdfast/internal/chainset"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -30,9 +31,11 @@ type similarCopies struct {
 	key    uint64
 	chains chainSet
 	sum    uint64 // of the fingerprints of the copies
+	weight int64  // of all the copies
 
 	first *placement.Chain // the first of chains; nil = not looked up yet
 	print uint64           // its fingerprint
+	tie   uint64           // orders groups that gain the same; it changes with each move, so that they take turns
 }
 
 // demandKeys returns a key that similar copies share, and a fingerprint that only equal ones do.
@@ -70,6 +73,7 @@ func (g *similarCopies) sample(v *placement.View, node placement.NodeID) (c *pla
 		id := g.chains.Min()
 		g.first = v.Chain(id)
 		_, g.print = demandKeys(v, g.first, node)
+		g.tie = mix(chainset.Hash(id), int64(g.chains.Len()))
 	}
 	return g.first, g.sum == g.print*uint64(g.chains.Len()) //nolint:gosec // a length
 }
@@ -108,9 +112,11 @@ func (a *workIndex) indexCopies(c *placement.Chain, nodes []*placement.Node, put
 		if g.first = nil; put {
 			g.chains.Insert(c.ID)
 			g.sum += fingerprint
+			g.weight += a.view.WeightOn(c, h.Node)
 		} else {
 			g.chains.Delete(c.ID)
 			g.sum -= fingerprint
+			g.weight -= a.view.WeightOn(c, h.Node)
 			s.prune(all, g)
 		}
 	}

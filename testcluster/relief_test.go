@@ -231,3 +231,26 @@ func TestSwingIsNamed(t *testing.T) {
 		}
 	})
 }
+
+// A constant table that wants all chains on one node is no swing. It is one when the table turns against that node.
+func TestConstantTableIsNoSwing(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		m := startMachines(t, nil)
+		swings := func(low ...int) bool {
+			m.pushLow(t, low...)
+			m.Advance(30 * time.Second)
+			status, err := m.Client().Status(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			return slices.ContainsFunc(status.Findings, func(f api.Finding) bool { return f.Kind == "scores-swing" })
+		}
+		if swings(2, 3, 4) || len(m.on(1)) < 30 {
+			t.Errorf("a constant table is a swing, or has piled up only %d chains", len(m.on(1)))
+		}
+		if !swings(1) {
+			t.Error("the opposite table is no swing")
+		}
+	})
+}

@@ -2,12 +2,15 @@ package server
 
 import (
 	"cmp"
+	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/findings"
+	"github.com/holdfast-cluster/holdfast/internal/relief"
+	"github.com/holdfast-cluster/holdfast/internal/scoring"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -63,9 +66,31 @@ func flowsOf(v *fsm.View, now placement.Time) (out []findings.Flow) {
 			x.Has = v.OwnedOn(f.Node).Len()
 			x.Total = owned
 		}
+		x.Wanted = 2*x.Has > x.Total && stillWanted(v, f) // only a pile is worth reading the table
 		out = append(out, x)
 	}
 	return out
+}
+
+// stillWanted reports whether a flow is due to a pushed table that would not evict chains from its node or worker.
+func stillWanted(v *fsm.View, f fsm.Flow) bool {
+	source, pushed := strings.CutPrefix(f.ScoredBy, relief.BySource)
+	table, n := scoreTable(v, source), v.Node(f.Node)
+	if !pushed || table == nil {
+		return false
+	}
+	if w := v.WorkerAt(f.Node); w != nil {
+		n = w.AsNode()
+	}
+	own, best := placement.NoScore, scoring.Missing
+	name := placement.NodeID(n.Name())
+	for _, r := range table.Rows {
+		best = max(best, r.Score)
+		if r.Node == n.ID || (r.Node != "" && r.Node == name) || (r.Zone != "" && r.Zone == n.Zone) {
+			own = max(own, r.Score)
+		}
+	}
+	return own == placement.NoScore || own.Float() >= min(v.Config.ScoreFloor, best.Float()-v.Config.HysteresisGap)
 }
 
 // churnCollector exports the moves of the last hour. It has no series while they are not counted.

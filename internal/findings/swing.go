@@ -20,6 +20,8 @@ type Flow struct {
 
 	Has, Total int // its chains now, and those of all its peers with it
 	Peers      int // the nodes, or the workers of its pool
+
+	Wanted bool // the pushed table still wants chains there
 }
 
 // refilled reports whether scores have emptied the node, and then have flooded it or have emptied it again. A bad
@@ -29,8 +31,12 @@ func (f Flow) refilled() bool {
 	return emptied && 2*max(f.Lost, f.Got) > 3*f.Had
 }
 
-// piled reports whether scores have given the node most of the chains, and more than twice its share.
+// piled reports whether scores have given the node most of the chains, and more than twice its share. That is
+// no swing if the table has only been obeyed, and has not turned against the node.
 func (f Flow) piled() bool {
+	if f.Wanted && f.Lost == 0 {
+		return false
+	}
 	return f.Got >= swingMin && 2*f.Got >= f.Has && 2*f.Has > f.Total && f.Has*f.Peers > 2*f.Total
 }
 

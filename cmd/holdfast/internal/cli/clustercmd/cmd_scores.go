@@ -77,7 +77,7 @@ To see first what would move: holdfast plan --scores FILE`,
 		if put.Unchanged {
 			rows += ", as before"
 		}
-		return s.Say("source %s has %s, for %s; to see what follows: holdfast moves",
+		return s.Say("source %s has %s, for %s; to see what follows: holdfast status",
 			put.Source, rows, units.FormatDurationExact(time.Duration(put.TTL)))
 	})
 	return cmd

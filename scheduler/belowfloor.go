@@ -89,7 +89,7 @@ func waitsFor(gate string) string {
 	switch gate {
 	case "", GateRoom:
 		return GateBudget
-	case GateScored, GateFloor, GateTarget, GateCost:
+	case GateScored, GateFloor, GateRelief, GateTarget, GateCost:
 		return GateGap
 	case GateRestoreGuard, GatePool, GateCopies, GateLeaving, GateQuarantine:
 		return GateDesired

@@ -41,7 +41,7 @@ func (r *ruling) inRound() bool {
 		return true
 	}
 	if _, ok := r.give(); !ok {
-		r.reached(relief.WaitsUntil(p.r.node(r.from).Relief))
+		r.reached(r.nextRound())
 		return false
 	}
 	return r.kind == handingOver || !p.handsOverFirst(r.from)
@@ -49,7 +49,18 @@ func (r *ruling) inRound() bool {
 
 // give is [relief.Give] for the move, with the decisions of the pass.
 func (r *ruling) give() (placement.Relief, bool) {
-	return relief.Give(r.p.view, r.p.r.node(r.from), r.kind == handingOver)
+	next, ok := relief.Give(r.p.view, r.p.r.node(r.from), r.kind == handingOver)
+	begins := next.Given == 1
+	return next, ok && (!begins || r.p.Now >= r.nextRound())
+}
+
+// nextRound returns the earliest time for the next round of the node that gives up the chain.
+func (r *ruling) nextRound() placement.Time {
+	last := r.p.r.node(r.from).Relief
+	if r.score < r.floor-r.gap {
+		return relief.WaitsUntil(last)
+	}
+	return relief.DipWaitsUntil(last)
 }
 
 // handsOverFirst reports whether node owns a chain that another holder will take over, now or after a short wait. A
@@ -76,20 +87,11 @@ func (p *pass) handsOverFirst(node NodeID) bool {
 // receiver is a node that may take a chain in its present round.
 type receiver struct {
 	id    NodeID
-	rests bool
 	merit placement.Score
 }
 
 // compare puts the better receiver first.
-func (a receiver) compare(b receiver) int {
-	switch {
-	case a.rests == b.rests:
-		return cmp.Compare(b.merit, a.merit)
-	case a.rests:
-		return 1
-	}
-	return -1
-}
+func (a receiver) compare(b receiver) int { return cmp.Compare(b.merit, a.merit) }
 
 // findFittest replaces the target of a paced move by the fittest node whose round has room, and reports whether
 // there is one. The usual target has the least load, but the score knows better which node can take more.
@@ -133,7 +135,7 @@ func (r *ruling) receivers() (nodes []receiver, next placement.Time) {
 	given, _ := r.give()
 	for _, id := range p.index.nodes.open {
 		n := p.r.node(id)
-		x := receiver{id: id, rests: p.r.Rests(id)}
+		x := receiver{id: id}
 		switch {
 		case r.kind == handingOver && c.Holder(id) == nil:
 			continue

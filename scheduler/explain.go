@@ -301,7 +301,7 @@ func (p *pass) rate(c *placement.Chain, node placement.NodeID) NodeRating {
 	if p.scores != nil {
 		s.Axes, s.Limiting = p.scores.Axes(c.ID, node)
 	}
-	if shown := p.shownScore(c, node); shown < s.Score {
+	if shown := p.shownScore(c, node); shown != s.Score {
 		least := 1.0
 		for _, a := range s.Axes {
 			if a.Goal() == GoalFitness && a.Value < least {

@@ -38,7 +38,7 @@ func (r *ruling) explain() {
 		w.text = fmt.Sprintf("node %s scores %s%s, below the floor %v, but %s",
 			r.from, roundedDown(r.score), r.p.because(r.chain, r.from), r.floor, w.text)
 	}
-	if gate == GateFloor && r.p.ranker != nil {
+	if (gate == GateFloor || gate == GateRelief) && r.p.ranker != nil {
 		if cause, its := r.p.overloadText(r.chain); cause != "" {
 			gate, w = cause, its
 		}
@@ -94,6 +94,8 @@ func (r *ruling) text(gate string) gateText {
 		return r.floorText()
 	case GateEvictShare:
 		return r.shareText()
+	case GateRelief:
+		return r.holdText()
 	case GateBudget:
 		return r.budgetText()
 	case GateLasting:

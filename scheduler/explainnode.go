@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/holdfast-cluster/holdfast/internal/relief"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -68,7 +69,7 @@ func ExplainNode(in Input, node placement.NodeID) (e NodeExplanation, ok bool) {
 		slices.SortStableFunc(list, func(a, b ChainGroup) int { return cmp.Compare(b.Chains, a.Chains) })
 	}
 	if all := slices.Concat(e.Others, e.Held); e.Open && len(all) > 0 {
-		e.Text = p.poorText(in.View.Chain(all[0].Example), node)
+		e.Text = cmp.Or(p.poorText(in.View.Chain(all[0].Example), node), p.fewOwnedText(n))
 	}
 	return e, true
 }
@@ -80,6 +81,27 @@ func (p *pass) poorText(c *placement.Chain, node placement.NodeID) string {
 		return ""
 	}
 	return fmt.Sprintf("it scores %s for chain %s%s, and copies leave nodes below %v (score_floor)", rounded(score), c.ID, p.because(c, node), floor)
+}
+
+// fewOwnedText names a hold that keeps n from taking over chains from a node that owns more, or returns "".
+func (p *pass) fewOwnedText(n *placement.Node) (text string) {
+	v, examined := p.view, 0
+	if !v.NodesOwn() {
+		return ""
+	}
+	owned := v.OwnedOn(n.ID).Len()
+	v.ChainsOn(n.ID, func(c *placement.Chain, _ *placement.Holder) bool {
+		if o := v.Owner(c.ID); !o.Vacant() && v.OwnedOn(o.Node).Len() > owned+1 {
+			r := p.newRuling(proposal{kind: levelingOwners, chain: c, from: o.Node, to: n.ID})
+			r.hold, r.until = p.ownerHold(c, n, float64(owned*len(p.index.nodes.open))/float64(v.Owners.Len()))
+			if r.hold != relief.NotHeld {
+				text = r.holdText().text
+			}
+		}
+		examined++
+		return text == "" && examined < sampleMax
+	})
+	return text
 }
 
 // chainGroups collects groups. keys has an entry for each one in list.

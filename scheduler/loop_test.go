@@ -35,8 +35,11 @@ const (
 type loop struct {
 	loads [][]float64 // by chain and sample
 	homes [][]int     // the nodes of each chain at the start; the first one does its work
-	delay time.Duration
+	delay lateness
 }
+
+// lateness is the range of the age of a score.
+type lateness struct{ least, most time.Duration }
 
 // outcome sums up some runs of a loop.
 type outcome struct {
@@ -51,7 +54,7 @@ func (o outcome) overload() float64 { return 100 * float64(o.overloaded) / float
 type rule func(now time.Duration, scores []float64) (at []int, moves int)
 
 // newLoop scales the loads so that the nodes are at loopMean on average, and gives all nodes as many chains.
-func newLoop(loads [][]float64, copies int, delay time.Duration) *loop {
+func newLoop(loads [][]float64, copies int, delay lateness) *loop {
 	total := 0.0
 	for _, row := range loads {
 		for _, x := range row {
@@ -92,7 +95,7 @@ func (l *loop) run(place rule, sum *outcome) {
 				sum.overloaded++
 			}
 			if now%time.Minute == 0 {
-				late := rng.IntN(int(l.delay/loopStep) + 1)
+				late := int(l.delay.least/loopStep) + rng.IntN(int((l.delay.most-l.delay.least)/loopStep)+1)
 				old := past[max(len(past)-1-late, 0)][node]
 				scores = append(scores, min(max((1-old)/0.4, 0), 1))
 			}
@@ -221,7 +224,7 @@ func readTrace(tb testing.TB, path string) (loads [][]float64) {
 }
 
 // replay runs a new loop for each two hours of the loads.
-func replay(loads [][]float64, copies int, delay time.Duration, newRule func(*loop) rule) (sum outcome) {
+func replay(loads [][]float64, copies int, delay lateness, newRule func(*loop) rule) (sum outcome) {
 	const samples = int(loopLength / loopSample)
 	for first := 0; first+samples <= len(loads[0]); first += samples {
 		var part [][]float64
@@ -239,10 +242,11 @@ func replay(loads [][]float64, copies int, delay time.Duration, newRule func(*lo
 func TestLoop(t *testing.T) {
 	t.Parallel()
 	loads := generatedLoads(1, loopLength)
+	delay := lateness{most: time.Minute}
 	for _, copies := range []int{1, 3} {
-		nothing := replay(loads, copies, time.Minute, (*loop).nothing)
-		plain := replay(loads, copies, time.Minute, func(l *loop) rule { return l.planner(t, 1) })
-		paced := replay(loads, copies, time.Minute, func(l *loop) rule { return l.planner(t, 0.05) })
+		nothing := replay(loads, copies, delay, (*loop).nothing)
+		plain := replay(loads, copies, delay, func(l *loop) rule { return l.planner(t, 1) })
+		paced := replay(loads, copies, delay, func(l *loop) rule { return l.planner(t, 0.05) })
 		if paced.moves > plain.moves/10 || paced.overload() >= nothing.overload() {
 			t.Errorf("with %d copies: %+v in rounds, %+v at once, %+v without moves", copies, paced, plain, nothing)
 		}
@@ -250,7 +254,8 @@ func TestLoop(t *testing.T) {
 }
 
 // BenchmarkLoop compares rules under scores that follow the load. It reports the moves in two hours, and the share of
-// the time in which a node is above 100 % CPU. Without -loads, it generates the loads.
+// the time in which a node is above 100 % CPU. Without -loads, it generates the loads. The late cases have
+// scores that are all five minutes old. It fails if evict_share causes more overload than doing nothing.
 func BenchmarkLoop(b *testing.B) {
 	loads := generatedLoads(1, 2*loopLength)
 	if *loopTrace != "" {
@@ -260,21 +265,35 @@ func BenchmarkLoop(b *testing.B) {
 	if runs == 0 {
 		b.Fatalf("the trace is shorter than %v", loopLength)
 	}
-	for _, copies := range []int{1, 3} {
-		measure := func(name string, newRule func(*loop) rule) {
-			b.Run(map[int]string{1: "copies/", 3: "owners/"}[copies]+name, func(b *testing.B) {
+	late := lateness{5 * time.Minute, 5 * time.Minute}
+	for _, c := range []struct {
+		name   string
+		copies int
+		delay  lateness
+	}{
+		{"copies", 1, lateness{most: *loopDelay}},
+		{"owners", 3, lateness{most: *loopDelay}},
+		{"late-copies", 1, late},
+		{"late-owners", 3, late},
+	} {
+		measure := func(name string, limit float64, newRule func(*loop) rule) {
+			b.Run(c.name+"/"+name, func(b *testing.B) {
 				var sum outcome
 				for b.Loop() {
-					sum = replay(loads, copies, *loopDelay, newRule)
+					sum = replay(loads, c.copies, c.delay, newRule)
 				}
 				b.ReportMetric(0, "ns/op")
 				b.ReportMetric(float64(sum.moves)/float64(runs), "moves")
 				b.ReportMetric(sum.overload(), "%overload")
+				if sum.overload() > limit {
+					b.Errorf("%.2f %% overload, want at most %.2f %%", sum.overload(), limit)
+				}
 			})
 		}
-		measure("nothing", (*loop).nothing)
-		measure("simple", (*loop).simple)
-		measure("share=0.05", func(l *loop) rule { return l.planner(b, 0.05) })
-		measure("share=1", func(l *loop) rule { return l.planner(b, 1) })
+		idle := replay(loads, c.copies, c.delay, (*loop).nothing).overload()
+		measure("nothing", 100, (*loop).nothing)
+		measure("simple", 100, (*loop).simple)
+		measure("share=0.05", idle+0.1, func(l *loop) rule { return l.planner(b, 0.05) })
+		measure("share=1", 100, func(l *loop) rule { return l.planner(b, 1) })
 	}
 }

@@ -1,6 +1,9 @@
 package scheduler
 
-import "github.com/holdfast-cluster/holdfast/placement"
+import (
+	"github.com/holdfast-cluster/holdfast/internal/relief"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
 
 // ranker has what a pass asks of scores that rank goals, as those of package scorer do. With other
 // scores, it orders copies by their weight alone, makes no room, and does not swap.
@@ -71,6 +74,8 @@ type comparer interface {
 	// Cramped returns the nodes that could hold the copy if other copies left, and where it would
 	// share fewer zones or racks than on the node than ("" = none). The best come first.
 	Cramped(chain placement.ChainID, from, than placement.NodeID) []placement.NodeID
+	// Withheld returns the hold because of which the copy does not move to a better node, and its end.
+	Withheld(chain placement.ChainID, from, node placement.NodeID) (relief.Hold, placement.Time)
 	// Contrast compares node with other or, if that is "", with the best other node. It leaves the
 	// name of the goal empty.
 	Contrast(chain placement.ChainID, from, node, other placement.NodeID) DecidingGoal

@@ -7,6 +7,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/internal/relief"
+	"github.com/holdfast-cluster/holdfast/internal/scoring"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -61,11 +62,77 @@ func (p *pass) wakeReliefs() {
 		p.cooling(relief.WaitsUntil(n.Relief))
 		p.cooling(relief.RestsUntil(p.view, n))
 		p.cooling(n.Intake.At.Add(relief.Rest))
+		if relief.Paced(p.view) {
+			p.cooling(n.Intake.At.Add(relief.Memory))
+			p.cooling(n.Relief.At.Add(relief.Memory))
+		}
 		p.cooling(n.CrawlsUntil)
 		for _, a := range n.Arrivals {
 			p.cooling(relief.StaysUntil(a))
 		}
 	}
+}
+
+// ownerHold returns why the scores of users keep balance from handing c over to n, and until when. fill is what n
+// owns, as a share of the mean.
+func (p *pass) ownerHold(c *placement.Chain, n *placement.Node, fill float64) (relief.Hold, placement.Time) {
+	v, o := p.view, p.view.Owner(c.ID)
+	if v.OwnerScore == nil || !relief.Paced(v) || o.Vacant() || v.Node(o.Node) == nil {
+		return relief.NotHeld, placement.Never
+	}
+	r := relief.Refill{
+		From: v.Node(o.Node), FromScore: p.scoreAsOwner(c, o.Node),
+		To: n, ToScore: p.scoreAsOwner(c, n.ID),
+		Floor: v.Config.FloorFor(c.Spec), Gap: v.Config.GapFor(c.Spec), Fill: fill,
+	}
+	if r.ToScore == scoring.Missing && p.pushed.For(c).Omit(n) {
+		r.ToScore = placement.NoScore
+	}
+	return r.Hold(v)
+}
+
+// findHold reports whether only a hold keeps a copy of the chain from a better node, and takes the first such pair.
+// The scores do not show it, because they leave out the nodes to which a copy may not go.
+func (r *ruling) findHold() bool {
+	p, c := r.p, r.chain
+	for _, h := range c.Holders {
+		for _, to := range p.index.nodes.open {
+			if p.view.Node(h.Node) == nil || p.ignores(c, h.Node) || p.ignores(c, to) {
+				continue
+			}
+			r.hold, r.until = p.ranker.Withheld(c.ID, h.Node, to)
+			if r.hold != relief.NotHeld {
+				r.from, r.to = h.Node, to
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// holdText says why load balance brings no chain from one node of the ruling to the other.
+func (r *ruling) holdText() gateText {
+	left := r.p.span(r.until)
+	w := gateText{value: "held back", limit: "may be filled", change: left + " have passed"}
+	var why string
+	switch r.hold {
+	case relief.Resting:
+		cause := "its run queue or memory"
+		if by := r.p.view.Node(r.to).Relief.ScoredBy; by != "" {
+			cause = "the scores of " + by
+		}
+		why = fmt.Sprintf("it has given up chains because of %s, and rests for another %s", cause, left)
+	case relief.NearFloor:
+		why = fmt.Sprintf("its score is below %v, and below that of node %s (evict_share)", r.floor+r.gap, r.from)
+		w.change = fmt.Sprintf("node %s scores %v, or as much as node %s", r.to, r.floor+r.gap, r.from)
+	case relief.JustTaken:
+		why = fmt.Sprintf("node %s scores higher, and keeps what it has taken for another %s (evict_share)",
+			r.from, left)
+	default:
+		why = fmt.Sprintf("scores have made the nodes uneven, and that stands for another %s (evict_share)", left)
+	}
+	w.text = fmt.Sprintf("load balance does not fill node %s: %s", r.to, why)
+	return w
 }
 
 // overloadText says why the poor health of a node does not move its copy of c, with the name of that gate. It returns
@@ -83,7 +150,9 @@ func (p *pass) overloadText(c *placement.Chain) (gate string, w gateText) {
 			w.change = fmt.Sprintf("node %s recovers, or an operator moves the chain", n.ID)
 			return GateSuspect, w
 		}
-		if p.r.MayRelieve(n.ID) {
+		health, _ := relief.Sampled(n, p.Facts).Health()
+		onlyScored := n.Relief.ScoredBy != "" && health >= p.view.Config.FloorFor(c.Spec).Float()
+		if onlyScored || p.r.MayRelieve(n.ID) {
 			continue
 		}
 		w.text = fmt.Sprintf("node %s gives up copies in rounds because of its run queue or memory, "+

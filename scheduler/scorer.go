@@ -9,6 +9,9 @@ import (
 //
 // To write a scorer, implement [Simple] or fill in a [Custom]. Implement this interface only
 // if scores depend on the whole state, like those of package scorer.
+//
+// A wrapper around the [Scores] of the built-in scorer silently loses swaps, and the moves that make room, because
+// it hides the methods that find them. To add a score to the built-in scorer, use scorer.With.
 type PlacementScorer interface {
 	// Bind returns the scores for one pass. view shows the state as planned: its usages and
 	// open moves change as the pass makes decisions, and r.Version advances.

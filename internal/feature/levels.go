@@ -64,5 +64,7 @@ const (
 	Ceilings = 15 // grants notice data that went back in time, or is from another cluster
 	OnlyVote = 15 // the successor of the only voter demotes it; the log is unchanged
 
+	HalfOwned = 15 // rounds of hand-overs grow only when a node has given up half of what it owned
+
 	Latest = 15 // the highest level in this table
 )

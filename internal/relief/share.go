@@ -17,10 +17,15 @@ const (
 	ByScorer = "scorer "
 )
 
-// ownersRounds is for how many rounds hand-overs are the share of the chains that a node owns, which cause most of
-// its load. A node that is still low then has another trouble. It goes on with the share of all its chains, so that
-// its copies do not wait for long.
-const ownersRounds = 5
+// ownersRounds returns for how many rounds hand-overs are the share of the chains that a node owns, which cause most
+// of its load. A node that is still low without half of them has another trouble. It goes on with the share of all
+// its chains, so that its copies do not wait for long.
+func ownersRounds(v *placement.View) float64 {
+	if v.FeatureLevel < feature.HalfOwned {
+		return 5
+	}
+	return max(5, 0.5/v.Config.EvictShare)
+}
 
 // Paced reports whether users' scores take chains from a node in rounds.
 func Paced(v *placement.View) bool {
@@ -45,7 +50,7 @@ func Chains(v *placement.View, node placement.NodeID, owners bool) int {
 func Give(v *placement.View, n *placement.Node, owners bool) (next placement.Relief, ok bool) {
 	moving := v.Usage(n.ID).MovesOut > 0
 	next = nextShare(v, n.Relief, Chains(v, n.ID, owners), moving)
-	if owners && next.Number > ownersRounds {
+	if owners && float64(next.Number) > ownersRounds(v) {
 		next = nextShare(v, n.Relief, Chains(v, n.ID, false), moving)
 	}
 	return next, next.Given <= next.Size
@@ -93,6 +98,16 @@ func Warm(v *placement.View, score, from, floor, gap placement.Score) bool {
 // taken the chains of a low node: it was the fittest, and now has more chains than the others for a good reason.
 func Keeps(v *placement.View, n *placement.Node) bool {
 	return Paced(v) && n.Intake.At > n.OperatorChangedAt && v.Now < n.Intake.At.Add(Rest)
+}
+
+// DipWaitsUntil is [WaitsUntil] for a node that is below the floor by no more than the gap. One round often ends
+// such a dip, but a late score does not show that yet. So the wait is three times as long. That applies only to the
+// first four rounds, and a fifth of the chains, so the time to empty a node that stays low grows by less than half.
+func DipWaitsUntil(r placement.Relief) placement.Time {
+	if r.ScoredBy != "" && r.Number <= 4 && 5*r.Number*r.Size <= r.Base {
+		return r.At.Add(3 * reliefWait)
+	}
+	return WaitsUntil(r)
 }
 
 // withdrawn reports whether a user's score has called for a round, and an operator has since cleared its table, or

@@ -127,6 +127,8 @@ func (p *Pushed) For(c *placement.Chain) Opinions {
 type Range struct {
 	Held placement.Score // the lowest for a copy that it has
 	New  placement.Score // the highest for a copy that it would get
+
+	Omitted bool // the rows for all chains leave it out, see [Opinions.Omit]
 }
 
 // Ranges returns a function that gives the range of a node. It takes time in proportion to the rows.
@@ -140,14 +142,14 @@ func (p *Pushed) Ranges() func(*placement.Node) Range {
 		for i := 0; i < len(t.rows) && p.specific; i++ {
 			row := &t.rows[i]
 			if r := specific[place{row.Node, row.Zone}]; r != nil {
-				r.widen(Range{row.Score, row.Score})
+				r.widen(Range{Held: row.Score, New: row.Score})
 			} else {
-				specific[place{row.Node, row.Zone}] = &Range{row.Score, row.Score}
+				specific[place{row.Node, row.Zone}] = &Range{Held: row.Score, New: row.Score}
 			}
 		}
 	}
 	return func(n *placement.Node) Range {
-		r := Range{Held: p.general.Of(n, true).Score, New: p.general.Of(n, false).Score}
+		r := Range{Held: p.general.Of(n, true).Score, New: p.general.Of(n, false).Score, Omitted: p.general.Omit(n)}
 		if p.specific {
 			for _, key := range [...]place{{node: n.ID}, {node: placement.NodeID(n.Name())}, {zone: n.Zone}} {
 				if other := specific[key]; other != nil {
@@ -245,6 +247,12 @@ func (o Opinions) Of(n *placement.Node, held bool) Opinion {
 		return Opinion{Score: Missing, Source: silent, Missing: true}
 	}
 	return lowest
+}
+
+// Omit reports whether the sources rate other nodes, but have neither a row nor a lost row for n.
+func (o Opinions) Omit(n *placement.Node) bool {
+	x := o.Of(n, false)
+	return x.Missing && !x.Lost
 }
 
 // score returns the score of the most specific row for n, or NoScore. An id beats a label, which beats "*". Then a

@@ -19,6 +19,9 @@
 // A [Scorer] is immutable and may be shared. The scores that it returns for a pass follow
 // the pass's reservations. Nothing reads a clock or keeps state between passes.
 //
+// To add a score of your own, use [With]. Do not wrap the [scheduler.Scores] that [Scorer.Bind] returns: the planner
+// looks for further methods on them. Behind a wrapper, it silently stops swapping copies and making room for them.
+//
 // The prefilter reports, from the nodes alone, whether balance might move any copy of a class off
 // a node, and then whether it might move any of a group of similar ones. So a pass over a
 // balanced cluster of a million chains examines no chain.

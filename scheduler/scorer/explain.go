@@ -20,6 +20,9 @@ type part struct {
 	cost float64
 }
 
+// fromUser reports whether the part is a score that a user has supplied.
+func (p *part) fromUser() bool { return p.Name == "pushed" || p.Name == scheduler.CustomAxis }
+
 // Axes returns the axes that matter for a node and a chain in the order of their goals, and the
 // name of the one that lowers the score.
 func (b *bound) Axes(chain placement.ChainID, node placement.NodeID) (axes []scheduler.Axis, limiting string) {
@@ -38,7 +41,7 @@ func (b *bound) Axes(chain placement.ChainID, node placement.NodeID) (axes []sch
 		if p.rank == rankZone && s.victim != i && s.victim != none && len(b.current.stay) > 1 {
 			p.Input += ", once that on " + string(s.from) + " has left"
 		}
-		if p.Name == limiting {
+		if p.Name == limiting && !p.fromUser() {
 			p.Value = min(p.Value, score)
 		}
 		axes = append(axes, p.Axis)
@@ -97,12 +100,14 @@ func (s *subject) deciding(o, best *offer) string {
 	if rank == rankOver {
 		return "capacity"
 	}
+	// A user's score above the floor adds to the price, but it is never the reason why a copy leaves.
+	leaves := o.node == s.victim && millionths(s.against(o, best)) < s.current.floor
 	theirs := s.parts(best)
 	for _, p := range s.parts(o) {
 		if k := slices.IndexFunc(theirs, func(x part) bool { return x.Name == p.Name }); k >= 0 {
 			p.cost -= theirs[k].cost
 		}
-		priced := rank == rankLevel && p.rank == rankFitness && p.cost > 0
+		priced := rank == rankLevel && p.rank == rankFitness && p.cost > 0 && (!leaves || !p.fromUser())
 		if (p.rank == rank || priced) && p.cost > most {
 			name, most = p.Name, p.cost
 		}

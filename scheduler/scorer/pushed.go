@@ -2,6 +2,7 @@ package scorer
 
 import (
 	"github.com/holdfast-cluster/holdfast/internal/relief"
+	"github.com/holdfast-cluster/holdfast/internal/scoring"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -19,16 +20,48 @@ func (b *bound) pushedScore(i int) placement.Score {
 
 // warm reports whether the scores of users keep load balance from moving the copy to node i.
 func (s *subject) warm(i int) bool {
-	users := func(i int) placement.Score {
-		custom, _ := s.customScore(&s.nodes[i])
-		return min(millionths(custom), s.pushedScore(i))
-	}
 	if !relief.Paced(s.view) {
 		return false
 	}
-	score, from := users(i), users(s.victim)
-	return relief.Warm(s.view, score, from, s.current.floor, s.current.gap) ||
-		(score < from && relief.Keeps(s.view, s.fromNode))
+	hold, _ := s.refill(i).Hold(s.view)
+	return hold != relief.NotHeld
+}
+
+// refill describes a move of the copy to node i for load balance.
+func (s *subject) refill(i int) relief.Refill {
+	n := &s.nodes[i]
+	from, _ := s.customScore(&s.nodes[s.victim])
+	to, known := s.customScore(n)
+	r := relief.Refill{
+		From: s.fromNode, FromScore: min(millionths(from), s.pushedScore(s.victim)),
+		To: n.Node, ToScore: millionths(to),
+		Floor: s.current.floor, Gap: s.current.gap,
+	}
+	if s.current.preferences.missed(i) >= s.here.unpreferred { // a preferred node never has enough
+		r.Fill = 1
+		for _, x := range s.demand.needs {
+			r.Fill = min(r.Fill, 1+band*s.resources[x.k].level(&n.gauges[x.k]))
+		}
+	}
+	if pushed := s.pushedScore(i); pushed != scoring.Missing || !s.current.opinions.Omit(n.Node) {
+		r.ToScore = min(r.ToScore, pushed)
+	} else if !known {
+		r.ToScore = placement.NoScore
+	}
+	return r
+}
+
+// Withheld returns the hold because of which the copy of chain on from does not move to a better node, and its end.
+func (b *bound) Withheld(chain placement.ChainID, from, to placement.NodeID) (relief.Hold, placement.Time) {
+	s, i := b.copyOf(chain, from), b.index(to)
+	o := s.offer(i)
+	switch {
+	case s.leaves || !s.takesCopy(i) || millionths(s.against(&s.here, &o)) >= s.current.floor || !s.misleads(&o):
+		return relief.NotHeld, placement.Never
+	case b.nodes[i].rests:
+		return relief.Resting, relief.RestsUntil(b.view, b.nodes[i].Node)
+	}
+	return s.refill(i).Hold(b.view)
 }
 
 // Fitness returns how fit a node is for a chain, whatever the other nodes are like.

@@ -1,0 +1,145 @@
+package scheduler_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/placement"
+	"github.com/holdfast-cluster/holdfast/scheduler"
+)
+
+// newRingFleet returns four nodes that own 20 chains each, with the evict_share that the manual recommends.
+func newRingFleet(t *testing.T, copies int) *scoredFleet {
+	f := newScoredFleet(t, 4)
+	f.configure(func(c *placement.Config) { c.EvictShare = 0.05 })
+	nodes := []placement.NodeID{"n1", "n2", "n3", "n4", "n1", "n2"}
+	for i := range 4 {
+		f.create(placement.Spec{}, fmt.Sprint("c", i), 20, nodes[i:i+copies]...)
+	}
+	f.run(5 * time.Minute)
+	return f
+}
+
+// minutesUntil returns how long it takes until done reports true. It gives up after five hours.
+func (f *scoredFleet) minutesUntil(done func() bool) (minutes int) {
+	for ; !done() && minutes < 300; minutes++ {
+		f.run(time.Minute)
+	}
+	return minutes
+}
+
+func (f *scoredFleet) copiesOn(node placement.NodeID) int { return f.Machine.View().Usage(node).Ready }
+
+// explainNode returns all texts of the explanation of a node.
+func (f *scoredFleet) explainNode(node placement.NodeID) string {
+	e, _ := scheduler.ExplainNode(f.input(), node)
+	texts := []string{e.Text}
+	for _, g := range slices.Concat(e.Held, e.Others) {
+		texts = append(texts, g.Text)
+	}
+	return strings.Join(texts, "\n")
+}
+
+// A node that stays a little below the floor is emptied, and is refilled fully once it has recovered, also if the
+// good scores differ. Each takes at most half as long again as in release 0.5.0, whose figures are in the table.
+func TestS36TimesToEmptyAndRefill(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		copies        int
+		recovered     float64
+		empty, refill int // minutes
+		held, owned   int
+	}{
+		{1, 0.8, 45, 66, 19, 19},
+		{1, 1, 45, 66, 19, 19},
+		{3, 0.8, 61, 65, 57, 19},
+		{3, 1, 61, 65, 57, 19},
+	} {
+		f := newRingFleet(t, c.copies)
+		f.push(12*time.Hour, rowsOf("*", 0.4, 0.9, 0.9, 0.9))
+		empty := f.minutesUntil(func() bool { return f.copiesOn("n1") == 0 })
+		f.push(12*time.Hour, rowsOf("*", c.recovered, 0.9, 0.9, 0.9))
+		refill := f.minutesUntil(func() bool { return f.copiesOn("n1") >= c.held && f.owners(1)[0] >= c.owned })
+		t.Logf("%+v: empty after %d minutes, refilled after %d", c, empty, refill)
+		if 2*empty > 3*c.empty || 2*refill > 3*c.refill {
+			t.Errorf("%+v: empty after %d minutes; %d minutes later it holds %d chains, and owns %d",
+				c, empty, refill, f.copiesOn("n1"), f.owners(1)[0])
+		}
+	}
+}
+
+// A new node that the table does not name gets copies and ownerships. A real row of the same value holds it back.
+func TestS36NewNodeWithoutRow(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		rows   []placement.ScoreRow
+		filled bool
+	}{
+		"the old nodes": {rowsOf("*", 0.9, 0.9, 0.9, 0.9), true},
+		"one exception": {rowsOf("*", 0.9), true},
+		"one chain":     {append(rowsOf("*", 0.9, 0.9, 0.9, 0.9), rowsOf("c000000", 1, 1, 1, 1, 0.6)...), true},
+		"a real row":    {rowsOf("*", 0.9, 0.9, 0.9, 0.9, 0.5), false},
+	} {
+		for _, copies := range []int{1, 3} {
+			f := newRingFleet(t, copies)
+			f.push(time.Hour, c.rows)
+			f.join("n5", "yes")
+			f.run(10 * time.Minute)
+			held, owned := f.copiesOn("n5"), f.owners(5)[4]
+			if (c.filled && (held < 14*copies || owned < 12)) || (!c.filled && held > 0) {
+				t.Errorf("%s, %d copies: the new node holds %d chains, and owns %d", name, copies, held, owned)
+			}
+		}
+	}
+}
+
+// The explanation of a healthy node names what keeps load balance from refilling it, for copies and for owners.
+func TestS36HoldsAreNamed(t *testing.T) {
+	t.Parallel()
+	for _, copies := range []int{1, 3} {
+		f := newRingFleet(t, copies)
+		f.push(time.Hour, rowsOf("*", 0.1, 0.9, 0.9, 0.9))
+		f.run(3 * round)
+		for _, step := range []struct {
+			score float64
+			after time.Duration
+			want  string
+		}{
+			{0.9, 0, "because of the scores of source cpu, and rests for another"},
+			{0.6, 35 * time.Minute, "its score is below 0.7"},
+			{0.8, time.Minute, "scores have made the nodes uneven"},
+			{0.8, 3 * time.Hour, ""},
+		} {
+			f.push(4*time.Hour, rowsOf("*", step.score, 0.9, 0.9, 0.9))
+			f.run(step.after)
+			text := f.explainNode("n1")
+			held := strings.Contains(text, "does not fill")
+			if !strings.Contains(text, step.want) || held != (step.want != "") || strings.Contains(text, "run queue") {
+				t.Errorf("%d copies, %+v: the explanation is\n%s", copies, step, text)
+			}
+		}
+		if owned := f.owners(1)[0]; owned < 18 {
+			t.Errorf("%d copies: in the end, the node owns %d chains", copies, owned)
+		}
+	}
+}
+
+// Pushed scores are shown as they were pushed, on both sides of the floor, and whatever the load of the node.
+func TestPushedScoresAreShownAsPushed(t *testing.T) {
+	f := newPacedFleet(t, 4)
+	f.create(placement.Spec{}, "more", 2, "n3")
+	f.push(time.Hour, rowsOf("*", 0.4, 0.55, 0.75, 0.9))
+	want := map[placement.NodeID]float64{"n1": 0.4, "n2": 0.55, "n3": 0.75, "n4": 0.9}
+	for _, chain := range []placement.ChainID{"n1-00000", "n4-00000"} {
+		e, _ := scheduler.Explain(f.input(), chain)
+		for _, r := range slices.Concat(e.Holders, e.Candidates) {
+			i := slices.IndexFunc(r.Axes, func(a scheduler.Axis) bool { return a.Name == "pushed" })
+			if shownScore(r) != want[r.Node] || r.Axes[i].Value != want[r.Node] {
+				t.Errorf("chain %s: node %s is shown as %v, with %v", chain, r.Node, shownScore(r), r.Axes[i])
+			}
+		}
+	}
+}

@@ -9,6 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/holdfast-cluster/holdfast/internal/feature"
+	"github.com/holdfast-cluster/holdfast/internal/relief"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -107,5 +108,25 @@ func TestPacedNeedsItsLevel(t *testing.T) {
 	r.do(NewPutConfig(config))
 	if share := r.m.View().Config.EvictShare; share != 0 {
 		t.Errorf("evict_share is %v", share)
+	}
+}
+
+// The sixth round of hand-overs is a share of all the node's chains only at level 14, whose logs must replay as before.
+func TestS36HandOverRoundsGrow(t *testing.T) {
+	for level, last := range map[int]int{feature.HalfOwned - 1: 5, feature.HalfOwned: 10} {
+		r := newRigAt(t, level, "a")
+		for i := range 40 {
+			r.chain(placement.ChainID(fmt.Sprint("x", i)), spec(1), "a")
+		}
+		r.pass(time.Hour)
+		v := r.m.View().View
+		v.Config.EvictShare = 0.05
+		for done, want := range map[int]int{last - 1: 1, last: 2} {
+			n := *v.Node("a")
+			n.Relief = placement.Relief{At: v.Now.Add(-3 * time.Minute), Number: done}
+			if next, _ := relief.Give(&v, &n, true); next.Size != want {
+				t.Errorf("level %d: round %d has the size %d, want %d", level, done+1, next.Size, want)
+			}
+		}
 	}
 }

@@ -220,7 +220,7 @@ func (l *ownerLevels) mayTake(x *ownedLoad, node NodeID) bool {
 		return false
 	}
 	return x.owner.BackedOff(node, l.rules.Now) == nil && l.view.MayOwn(c, node).OK() &&
-		lagsAtMost(c, node, l.lag, placement.LagSmall) && l.rules.mayRefill(c, l.view.Node(node))
+		lagsAtMost(c, node, l.lag, placement.LagSmall) && l.mayRefill(c, l.view.Node(node))
 }
 
 // hasRoom reports whether node has so little load that x would not leave it again. If some nodes cannot own their

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/internal/relief"
+	"github.com/holdfast-cluster/holdfast/internal/scoring"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -65,6 +66,9 @@ func Owners(in OwnerInput) OwnerPlan {
 	view.Now = in.Now
 	p := ownerPass{OwnerInput: in, view: &view, owned: ownedByNode{}, down: ownedByNode{}, grants: map[placement.NodeID]int{}}
 	p.rules = &pass{Input: Input{Now: in.Now, Unreplicated: in.Unreplicated}, view: &view}
+	if relief.Paced(&view) {
+		p.rules.pushed = scoring.PushedIn(&view, in.Now)
+	}
 	view.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
 		switch {
 		case !n.CanOwn() || n.State != placement.NodeAlive || !in.Renewed(n):
@@ -213,25 +217,17 @@ func (p *ownerPass) handOver(node placement.NodeID, process placement.Incarnatio
 }
 
 // mayRefill reports whether the scores of users let balance hand c over to n.
-func (p *pass) mayRefill(c *placement.Chain, n *placement.Node) bool {
-	v := p.view
-	if v.OwnerScore == nil {
+func (l *ownerLevels) mayRefill(c *placement.Chain, n *placement.Node) bool {
+	if l.view.OwnerScore == nil {
 		return true
 	}
-	score, known := v.OwnerScore(c, n)
-	reaches := known && !p.belowFloor(c, score)
-	if !reaches || !relief.Paced(v) {
-		return reaches
+	fill := 0.0
+	if l.mean > 0 {
+		fill = l.load(n.ID) / l.mean
 	}
-	from := placement.ScoreOne
-	if o := v.Owner(c.ID); !o.Vacant() && v.Node(o.Node) != nil {
-		from, _ = v.OwnerScore(c, v.Node(o.Node))
-		if score < from && relief.Keeps(v, v.Node(o.Node)) {
-			return false
-		}
-	}
-	rests := relief.Recovers(v, n) && v.Now < relief.RestsUntil(v, n)
-	return !rests && !relief.Warm(v, score, from, v.Config.FloorFor(c.Spec), v.Config.GapFor(c.Spec))
+	hold, _ := l.rules.ownerHold(c, n, fill)
+	score, known := l.view.OwnerScore(c, n)
+	return hold == relief.NotHeld && known && !l.rules.belowFloor(c, score)
 }
 
 // shunnedSample is how many chains of a node decide whether it is shunned.
@@ -246,7 +242,7 @@ func (l *ownerLevels) shunned(n *placement.Node) bool {
 	low, reaches := 0, false
 	l.view.ChainsOn(n.ID, func(c *placement.Chain, _ *placement.Holder) bool {
 		if c.Spec.Owned {
-			reaches = l.rules.mayRefill(c, n)
+			reaches = l.mayRefill(c, n)
 			low++
 		}
 		return !reaches && low < shunnedSample

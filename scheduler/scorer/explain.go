@@ -184,6 +184,8 @@ func (s *subject) fitnessParts(o *offer, n *node) (list []part) {
 	}
 	if n.CapacityBytes > 0 {
 		list = append(list, newPart("free", rankRoom, 1, 0, "disk %.1f%% full, limit %.4g%%", 100*s.fillWith(o, resourceBytes), 100*s.view.Config.FullAt()))
+	} else if n.roomBytes > 0 {
+		list = append(list, newPart("free", rankRoom, 1, 0, "%s", s.volumeText(o, n)))
 	}
 	add("weight", n.weight, "%v of %v", n.Weight, s.maxWeight)
 	if c := n.slow; c != nil {

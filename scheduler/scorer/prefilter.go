@@ -139,7 +139,8 @@ func (b *bound) newFilter(c *classRules, limit ranks, standard bar, pushed place
 		if r[rankRoom], r[rankFitness] = n.full(0), f.bar.rank(fitness); r.compare(&limit) > 0 {
 			continue
 		}
-		warm := !c.class.Colocate && !c.class.Apart && relief.Warm(b.view, n.pushed.New, pushed, c.floor, c.gap)
+		warm := !c.class.Colocate && !c.class.Apart && !n.pushed.Omitted &&
+			relief.Warm(b.view, n.pushed.New, pushed, c.floor, c.gap)
 		if (n.rests || warm) && r == limit {
 			continue
 		}

@@ -71,6 +71,18 @@ func TestS36TimesToEmptyAndRefill(t *testing.T) {
 	}
 }
 
+// A node that has lost a third of its chains to a passing fault gets them back after its rest.
+func TestS36RefillAfterPassingFault(t *testing.T) {
+	t.Parallel()
+	f := newRingFleet(t, 1)
+	f.push(12*time.Hour, rowsOf("*", 0.4, 0.9, 0.9, 0.9))
+	f.minutesUntil(func() bool { return f.copiesOn("n1") <= 13 })
+	f.push(12*time.Hour, rowsOf("*", 0.8, 0.9, 0.9, 0.9))
+	if took := f.minutesUntil(func() bool { return f.copiesOn("n1") >= 19 }); took > 60 {
+		t.Errorf("the refill takes %d minutes", took)
+	}
+}
+
 // A new node that the table does not name gets copies and ownerships. A real row of the same value holds it back.
 func TestS36NewNodeWithoutRow(t *testing.T) {
 	t.Parallel()

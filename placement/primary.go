@@ -52,6 +52,12 @@ func (v *View) NextPrimary(c *Chain, seals []Seal, owned func(*Node) int) *Seal 
 	o := v.Owner(c.ID)
 	var best *Seal
 	var least ownerRank
+	sized := true // load capacities can be compared only if all candidates have one
+	for i := range seals {
+		if n := v.Node(seals[i].Node); n != nil && n.LoadCapacity == 0 {
+			sized = false
+		}
+	}
 	for i := range seals {
 		s, n := &seals[i], v.Node(seals[i].Node)
 		if !n.HasAdapter() || n.State != NodeAlive || !o.Replication.MayLead(s.Node, seals) {
@@ -64,6 +70,9 @@ func (v *View) NextPrimary(c *Chain, seals []Seal, owned func(*Node) int) *Seal 
 		rank := v.ownerRank(c, o, n)
 		rank.leaves = rank.leaves || !c.Wanted(n.ID)
 		rank.load = float64(count) / max(n.Weight.Float(), 1e-6)
+		if sized {
+			rank.load /= float64(n.LoadCapacity)
+		}
 		if best != nil {
 			order := cmp.Or(cmp.Compare(least.failures, rank.failures), s.Position.Compare(best.Position))
 			if order < 0 || order == 0 && s.Node != o.To && (best.Node == o.To || !rank.before(least)) {

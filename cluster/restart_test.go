@@ -21,6 +21,7 @@ func TestLeaderRestarts(t *testing.T) {
 			for range 10 {
 				old := w.settle(size)
 				w.until("all run with the usual heartbeat", time.Minute, w.allRun(tuning.Harmless))
+				advance(time.Second) // kill waits for a broadcast of the node's new metadata, which is no election
 				term, process, began := old.node.Status().Term, old.nodeRecord(old.name).Incarnation, time.Now()
 				old.kill()
 				advance(50 * time.Millisecond)

@@ -33,7 +33,7 @@ func catch(do func() error) (err error) {
 // a fault would end the process.
 func checkKeys(tx *bbolt.Tx) error {
 	var sum uint32 // each pair of offset and key is added twice, which cancels out
-	add := func(offset, key []byte) error {
+	add := func(offset, key []byte) error { //nolint:unparam // ForEach wants an error
 		sum ^= crc32.Update(crc32.ChecksumIEEE(offset), crc32.IEEETable, key)
 		return nil
 	}

@@ -3,10 +3,10 @@ package main
 import (
 	"bytes"
 	"context"
-	"fmt"
 	"net/http"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -56,7 +56,7 @@ func TestDamagedCopyIsRefilled(t *testing.T) {
 		c, web, fileOf := startThree(t)
 		values := map[string]string{}
 		for i := range 40 {
-			values[fmt.Sprint(i)] = strings.Repeat("x", 500)
+			values[strconv.Itoa(i)] = strings.Repeat("x", 500)
 		}
 		putAll(t, web, values)
 		for _, victim := range []string{"primary", "replica", "stopped", "values of the primary"} {
@@ -101,7 +101,7 @@ func TestSaveAndLoad(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "saved")
 	values := map[string]string{"empty": "", "%2E%2E": "dots", "a%2Fb%20%3F%FF%00": "\x00\xff"}
 	for i := range 5 { // some shard needs a second page
-		values[fmt.Sprint(i)] = strings.Repeat("x", pageBytes)
+		values[strconv.Itoa(i)] = strings.Repeat("x", pageBytes)
 	}
 	synctest.Test(t, func(t *testing.T) {
 		c, web, _ := startThree(t)

@@ -115,6 +115,11 @@ func (o *outage) stopped(id placement.ChainID) bool {
 
 // watchMove makes a hand-over a trial move, unless the chain is not known to work.
 func (p *Pool) watchMove(o *placement.Owner, to placement.NodeID, now placement.Time) {
+	// If the target of a trial move is drained, the move can prove nothing, and must not hold up the next one.
+	m := p.outage.moves[o.Chain]
+	if m != nil && m.to == o.Node && o.Yielding == placement.YieldLeaving && !p.outage.stopped(o.Chain) {
+		delete(p.outage.moves, o.Chain)
+	}
 	ran := now.Sub(o.Since)
 	c := p.index.chains[o.Chain]
 	works := c.from == nil && !c.starting && ran >= p.patience(now)
@@ -152,8 +157,12 @@ func (p *Pool) settleMoves(v *placement.View, now placement.Time) {
 			proven = true
 		}
 	}
-	out.allowed = 1
-	if proven && !slices.ContainsFunc(out.failedOn, p.Takes) {
+	switch {
+	case !proven:
+		out.allowed = 1
+	case slices.ContainsFunc(out.failedOn, p.Takes): // chains can start, but perhaps not on that worker
+		out.allowed = 2
+	default:
 		out.allowed = math.MaxInt
 	}
 }

@@ -136,6 +136,20 @@ func TestW16ScaleOutBesideBrokenChains(t *testing.T) {
 	})
 }
 
+// W16: a trial move whose target is drained at once does not delay the next one.
+func TestW16TrialTargetIsDrained(t *testing.T) {
+	r := &brokenRig{broken: 2}
+	r.begin(t)
+	first := r.start("p", 1)[0]
+	r.live(5)
+	r.do(&fsm.SetWorkerEligibility{Pool: "p", Session: first.Session, Eligibility: placement.Draining})
+	added := r.start("p", 3)
+	r.live(trialSeconds + 25)
+	if n := r.lastingOn(added...); n < 8 {
+		t.Errorf("the new workers have %d of 24 lasting chains", n)
+	}
+}
+
 // W16: broken and starting chains keep no chain on a worker with the score 0.
 func TestW16LowScoreBesideBrokenChains(t *testing.T) {
 	besideBroken(t, func(r *brokenRig) {

@@ -58,6 +58,13 @@ func (s *smoother) add(reading placement.Sample, now time.Duration) placement.Sa
 		load = math.NaN()
 	}
 	s.load.add(min(load, loadMax), now)
+	// A volume that fills fast must count as full at once. Only space that comes back is smoothed.
+	if reading.RoomBytes > 0 && float64(reading.RoomBytes) < s.room.get() {
+		s.room = average{}
+	}
+	if reading.RoomBytes > 0 && float64(reading.FreeBytes) < s.free.get() {
+		s.free = average{}
+	}
 	s.free.add(number(reading.FreeBytes), now)
 	s.memory.add(number(reading.MemoryFreeBytes), now)
 	s.room.add(number(cmp.Or(reading.RoomBytes, -1)), now)

@@ -56,7 +56,7 @@ func (r Refill) unevenUntil(v *placement.View) placement.Time {
 	gaveMany := recovers && given.Number > 1 && 5*given.Number*given.Size > given.Base
 	switch {
 	case v.Loads.Chains != nil || gaveMany:
-	case recovers && r.Fill >= 0.5:
+	case recovers && r.Fill >= 0.8: // the round explains no larger lack, as after a restart
 		return given.At.Add(Memory)
 	case r.From.Intake.At > r.From.OperatorChangedAt && r.Fill >= 0.9:
 		return r.From.Intake.At.Add(Memory)

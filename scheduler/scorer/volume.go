@@ -28,8 +28,10 @@ func (n *node) readVolume(facts placement.Facts, share float64) {
 	n.roomBytes = s.RoomBytes
 	n.freeBytes = s.FreeBytes
 	n.fullAt = min(int64(share*float64(s.RoomBytes)), s.RoomBytes-freeMin)
-	if n.NoSpace {
-		n.fullAt = -1 // samples are smoothed, so they are late for a volume that fills fast
+	// The node knows its limit more exactly than a rounded sample. But NoSpace ends with its last copy, so copies
+	// wait until the sample agrees. With the old sample, balance would send them straight back.
+	if n.NoSpace && s.FreeBytes < max(2*freeMin, s.RoomBytes/4) {
+		n.fullAt = -1
 	}
 }
 

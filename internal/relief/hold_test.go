@@ -1,0 +1,21 @@
+package relief
+
+import (
+	"testing"
+
+	"github.com/holdfast-cluster/holdfast/internal/feature"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// A round of one chain does not keep a node from getting back what a restart has taken.
+func TestRoundExplainsOnlySmallLack(t *testing.T) {
+	v := &placement.View{FeatureLevel: feature.Latest}
+	v.Config.EvictShare = 0.05
+	cured := &placement.Node{Relief: placement.Relief{At: 1, Number: 1, Size: 1, Base: 20, ScoredBy: ByScorer + "heat"}}
+	for fill, held := range map[float64]bool{0.95: true, 0.6: false} {
+		r := Refill{From: new(placement.Node), To: cured, Fill: fill}
+		if until := r.unevenUntil(v); (until != placement.Never) != held {
+			t.Errorf("at %v of the mean, the node is held until %v", fill, until)
+		}
+	}
+}

@@ -117,9 +117,9 @@ func (h *host) dial(ctx context.Context, addr string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	to := n.byIP[ips[0]]
 	var due time.Time // end of the round trip; zero while a link is cut
 	for {
+		to := n.byIP[ips[0]] // hosts may move while the dial waits
 		switch {
 		case n.closed:
 			return nil, net.ErrClosed

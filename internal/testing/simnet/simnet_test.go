@@ -618,3 +618,23 @@ func TestIdleStreams(t *testing.T) {
 		time.Sleep(100 * 365 * 24 * time.Hour)
 	})
 }
+
+// A dial that waits for a link reaches the host that has the address by then.
+func TestDialDuringMove(t *testing.T) {
+	bubble(t, func(t *testing.T, n *simnet.Net, hosts []transport.Network) {
+		n.Delay("n1", "n2", time.Second)
+		time.AfterFunc(ms, func() {
+			n.Move("n2", ip(9))
+			n.Move("n3", ip(2))
+			hosts[1].Listen(":80")
+			hosts[2].Listen(":80")
+		})
+		conn, err := hosts[0].Dial(t.Context(), ip(2)+":80")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := conn.RemoteAddr().String(); got != ip(2)+":80" {
+			t.Errorf("the dial has reached %s", got)
+		}
+	})
+}

@@ -215,7 +215,11 @@ func (p *plan) fill() (Change, bool) {
 	if p.voters >= p.target || len(p.standbys) == 0 || !p.hasQuorum(1, 1) {
 		return Change{}, false
 	}
+	// A voter that the state does not know may have been removed just before the last leader failed. If the
+	// standbys were promoted beside it, none would be left to replace it.
+	unknown := func(s Server) bool { return s.Voter && s.Unannounced && !s.Healthy }
 	_, dead := p.dead()
+	dead = dead || slices.ContainsFunc(p.servers, unknown)
 	if p.voters%2 == 1 && p.voters >= p.in.Floor && (len(p.standbys) < 2 || p.standbys[1].lastResort() || dead) {
 		return Change{}, false
 	}

@@ -157,10 +157,15 @@ func (t *tx) noteAdopted(c *placement.Chain, adopted UnlistedCopy, byOperator bo
 	}
 	for _, s := range t.unlisted.ofUse(c.ID, t.tombstones) {
 		if s.SHA256 != "" && s.SHA256 != adopted.SHA256 && !s.Foreign && t.keepsVersions(s.Node) {
-			t.keep(p, Version{
+			v := Version{
 				State: VersionReplaced, SHA256: s.SHA256, SizeBytes: s.SizeBytes, Copies: []VersionCopy{s.at()},
 				Kept: t.rev, Expires: t.now.Add(t.config.DeleteGrace), Wall: t.batch.Wall,
-			})
+			}
+			if t.level >= feature.Unproven && !byOperator && t.liesBeside(adopted, s.SHA256) {
+				v.State = VersionFound
+				v.Expires = placement.Never
+			}
+			t.keep(p, v)
 		}
 	}
 	if !byOperator {
@@ -168,6 +173,15 @@ func (t *tx) noteAdopted(c *placement.Chain, adopted UnlistedCopy, byOperator bo
 		p.chosen = c.Content.Version
 	}
 	t.past.set(p) // nodes learn of it with the change of the chain
+}
+
+// liesBeside reports whether the node of an adopted copy also has another content of the chain. A node deletes the old
+// content when it learns that an upload is committed. If it has both, the upload may have failed, and the other
+// content may be the last one that a client was promised.
+func (t *tx) liesBeside(adopted UnlistedCopy, sha string) bool {
+	return slices.ContainsFunc(t.unlisted.on(adopted.Node, adopted.Chain), func(s UnlistedCopy) bool {
+		return s.SHA256 == sha && s.Epoch == adopted.Epoch
+	})
 }
 
 // survey processes the copies in an inventory that are kept versions, or must become ones. It

@@ -62,6 +62,7 @@ const (
 	GiveWay  = 15 // a copy that is kept after a crash gives way to a move that has no other target
 	Reverted = 15 // an inventory does not forget a deleted content that a revert is taking over
 	Ceilings = 15 // grants notice data that went back in time, or is from another cluster
+	Unproven = 15 // a content beside an adopted upload does not expire
 	OnlyVote = 15 // the successor of the only voter demotes it; the log is unchanged
 
 	HalfOwned = 15 // rounds of hand-overs grow only when a node has given up half of what it owned

@@ -133,3 +133,11 @@ func TestSimSwappedPorts(t *testing.T) {
 		t.Error("a server has started at a port that is in use")
 	}
 }
+
+// S30: a service creates a forgotten chain again, which adopts an upload that was never committed. The confirmed
+// content beside it must not expire.
+func TestAdoptedUploadErasesNothing(t *testing.T) {
+	if err := New(Options{Seed: 4190809334050734769}).Run(); err != nil {
+		t.Error(err)
+	}
+}

@@ -15,10 +15,12 @@ const (
 )
 
 // A start that waits for a database seems to run until its connect timeout, however soon the broken chains fail. So
-// a trial move must outlast the usual timeouts of up to a minute.
+// balance widens in two steps, which outlast the timeouts of 30 s and of 60 s.
 const (
-	proofAfter = 65 * time.Second // once a moved chain has run for so long, all others may follow
-	proofLasts = 75 * time.Second // after that; longer than proofAfter, so that later moves renew the proof in time
+	proofOfFew = 35 * time.Second // once a moved chain has run for so long, fewMoves more may follow
+	proofOfAll = 65 * time.Second // and then all others
+	proofLasts = 75 * time.Second // after that; longer than proofOfAll, so that later moves renew the proof in time
+	fewMoves   = 7
 )
 
 // outage is a series of failures that are neither those of one worker nor those of a scanner. If it has several
@@ -31,7 +33,7 @@ type outage struct {
 	since       placement.Time    // from when several chains have failed
 
 	moves    map[placement.ChainID]*trialMove
-	open     int                     // moves whose chain has yet to run for proofAfter
+	open     int                     // moves whose chain has yet to run for proofOfFew
 	allowed  int                     // how many moves may be open, by what the others have shown
 	failed   placement.Time          // when a moved chain has failed last
 	failedOn []placement.Incarnation // workers that have failed at a trial move, until they run several chains
@@ -115,11 +117,6 @@ func (o *outage) stopped(id placement.ChainID) bool {
 
 // watchMove makes a hand-over a trial move, unless the chain is not known to work.
 func (p *Pool) watchMove(o *placement.Owner, to placement.NodeID, now placement.Time) {
-	// If the target of a trial move is drained, the move can prove nothing, and must not hold up the next one.
-	m := p.outage.moves[o.Chain]
-	if m != nil && m.to == o.Node && o.Yielding == placement.YieldLeaving && !p.outage.stopped(o.Chain) {
-		delete(p.outage.moves, o.Chain)
-	}
 	ran := now.Sub(o.Since)
 	c := p.index.chains[o.Chain]
 	works := c.from == nil && !c.starting && ran >= p.patience(now)
@@ -140,8 +137,9 @@ func (p *Pool) settleMoves(v *placement.View, now placement.Time) {
 	out.failedOn = slices.DeleteFunc(out.failedOn, func(id placement.Incarnation) bool {
 		return p.workers[id] == nil || p.workers[id].runs.chains > 1 || !out.suspected(now)
 	})
-	needed := max(proofAfter, p.patience(now))
-	proven := false
+	few := max(proofOfFew, p.patience(now))
+	all := max(proofOfAll, few)
+	var proof time.Duration
 	out.open = 0
 	for _, id := range slices.Sorted(maps.Keys(out.moves)) {
 		m := out.moves[id]
@@ -149,19 +147,19 @@ func (p *Pool) settleMoves(v *placement.View, now placement.Time) {
 		switch ran := p.runsFor(o, now); {
 		case o == nil || now.Sub(m.began) >= placement.CrashMemory: // or one chain could stop balance for good
 			delete(out.moves, id)
-		case ran < max(needed, m.failedAfter*3/2):
+		case ran < max(few, m.failedAfter*3/2):
 			out.open++
-		case o.Node != m.to || m.failedAfter > 0 || ran >= needed+proofLasts:
+		case o.Node != m.to || m.failedAfter > 0 || ran >= all+proofLasts:
 			delete(out.moves, id)
-		case m.began > out.failed && o.Since.Add(needed) > p.roster.lastJoin:
-			proven = true
+		case m.began > out.failed && o.Since.Add(few) > p.roster.lastJoin:
+			proof = max(proof, ran)
 		}
 	}
 	switch {
-	case !proven:
+	case proof < few || slices.ContainsFunc(out.failedOn, p.Takes):
 		out.allowed = 1
-	case slices.ContainsFunc(out.failedOn, p.Takes): // chains can start, but perhaps not on that worker
-		out.allowed = 2
+	case proof < all:
+		out.allowed = fewMoves
 	default:
 		out.allowed = math.MaxInt
 	}

@@ -3,6 +3,7 @@ package resolve
 import (
 	"context"
 	"fmt"
+	"net"
 	"net/http/httptrace"
 	"slices"
 	"sync"
@@ -20,38 +21,58 @@ type Choice struct {
 	failed []string // the latest failure is last
 }
 
-// orderKey is the context key of a function that returns which of the addresses to dial, in order.
-type orderKey struct{}
+// dialHooks connect a request with its dial. Both fields are required.
+type dialHooks struct {
+	order     func(addrs []string) []string // returns which of the addresses to dial, in order
+	connected func(net.Conn)
+}
 
-func ordered(ctx context.Context, addrs []string) []string {
-	if order, ok := ctx.Value(orderKey{}).(func([]string) []string); ok {
-		return order(addrs)
+// hooksKey is the context key of the dialHooks.
+type hooksKey struct{}
+
+// dialChosen is dialAny with the hooks of the context, if it has any.
+func dialChosen(ctx context.Context, addrs []string, dial DialFunc) (net.Conn, error) {
+	hooks, ok := ctx.Value(hooksKey{}).(dialHooks)
+	if !ok {
+		return dialAny(ctx, addrs, dial)
 	}
-	return addrs
+	conn, err := dialAny(ctx, hooks.order(addrs), dial)
+	if err == nil {
+		hooks.connected(conn)
+	}
+	return conn, err
 }
 
 // Only returns a context in which [Cache.Dial] dials the given address. TLS still verifies the name in the URL.
 func Only(ctx context.Context, addr string) context.Context {
-	return context.WithValue(ctx, orderKey{}, func([]string) []string { return []string{addr} })
+	return context.WithValue(ctx, hooksKey{}, dialHooks{
+		order:     func([]string) []string { return []string{addr} },
+		connected: func(net.Conn) {},
+	})
 }
 
 // Track returns the context for an HTTP request whose dial follows the choice, and a function that returns the
 // address that the request has reached, or "".
+//
+// Only a trace shows which idle connection a request takes. But a user's transport may add a trace of its own to all
+// requests, and package httptrace would write our hooks into that shared value. So the context gets a trace only once
+// a dial has shown that the transport uses [Cache.Dial].
 func (c *Choice) Track(ctx context.Context) (_ context.Context, peer func() string) {
 	var reached atomic.Value
 	reached.Store("")
-	ctx = httptrace.WithClientTrace(context.WithValue(ctx, orderKey{}, c.order), &httptrace.ClientTrace{
-		ConnectDone: func(_, addr string, err error) { // a TLS handshake hangs before GotConn
-			if err == nil {
-				reached.CompareAndSwap("", addr)
-			}
+	ctx = context.WithValue(ctx, hooksKey{}, dialHooks{
+		order: c.order,
+		connected: func(conn net.Conn) { // a TLS handshake hangs before GotConn
+			reached.CompareAndSwap("", fmt.Sprint(conn.RemoteAddr()))
 		},
-		GotConn: func(got httptrace.GotConnInfo) {
+	})
+	if len(c.Known()) > 0 {
+		ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) {
 			if got.Conn != nil {
 				reached.Store(fmt.Sprint(got.Conn.RemoteAddr()))
 			}
-		},
-	})
+		}})
+	}
 	return ctx, func() string { return fmt.Sprint(reached.Load()) }
 }
 

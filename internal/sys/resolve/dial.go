@@ -16,7 +16,7 @@ type DialFunc func(ctx context.Context, addr string) (net.Conn, error)
 func (c *Cache) Dial(ctx context.Context, addr string, dial DialFunc) (net.Conn, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil || !IsName(host) {
-		return dialAny(ctx, ordered(ctx, []string{addr}), dial)
+		return dialChosen(ctx, []string{addr}, dial)
 	}
 	ips, err := c.Lookup(ctx, host)
 	if err != nil {
@@ -25,7 +25,7 @@ func (c *Cache) Dial(ctx context.Context, addr string, dial DialFunc) (net.Conn,
 	for i, ip := range ips {
 		ips[i] = net.JoinHostPort(ip, port)
 	}
-	return dialAny(ctx, ordered(ctx, ips), dial)
+	return dialChosen(ctx, ips, dial)
 }
 
 // dialAny dials the first address, and the others if that fails or takes long. If all fail, it returns the

@@ -211,7 +211,11 @@ func (l *Leases) expiry(view *fsm.View, process placement.Incarnation, lease pla
 	// announced. Only a node that leaves can still be renewed until that is applied.
 	n := view.Node(lease.Node)
 	if n != nil && n.Incarnation == process && n.State != placement.NodeAlive && n.State != placement.NodeLeft && l.cfg.Unreachable(n) {
-		from = min(from, n.Unreachable)
+		// A recovery may have lost the entries in which the node returned, and with them the sign of its later
+		// renewals. So the time counts only if the node has reported since: a recovery clears Inventoried.
+		if n.Inventoried {
+			from = min(from, n.Unreachable)
+		}
 	}
 	if lease.Superseded != placement.Never {
 		from = min(from, lease.Superseded)

@@ -19,5 +19,6 @@ func (c *Cluster) SlowDisk(i int, takes time.Duration) {
 func (c *Cluster) FlawLink(i int, loss float64, mtu int) {
 	c.t.Helper()
 	c.note("FlawLink n%d: loss %.2g, MTU %d", i, loss, mtu)
+	c.member(i).smallMTU.Store(mtu > 0)
 	c.net.SetFlaw(c.member(i).name, simnet.Flaw{Loss: loss, MTU: mtu})
 }

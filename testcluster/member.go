@@ -37,6 +37,8 @@ type member struct {
 	adapter atomic.Bool  // its process has an adapter
 	volume  atomic.Int64 // see Cluster.ResizeVolume
 
+	smallMTU atomic.Bool // its link drops long messages; see Cluster.FlawLink
+
 	external bool // the test runs its external runner and reports its inventory
 	stock    bool // it has the built-in store and the default scorer
 	nonVoter bool // a random fault has taken its vote

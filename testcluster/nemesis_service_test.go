@@ -55,6 +55,32 @@ func TestRandomFaultsPassSlowService(t *testing.T) {
 	}
 }
 
+// A voter with a small MTU answers heartbeats, so the leader stays without being able to commit. That a chain then
+// has no owner is no failure of the test.
+func TestSmallMTUCostsQuorum(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := testcluster.Start(t, testcluster.Options{Config: func(_ int, cfg *agent.Config) { cfg.Own = obey }})
+		putOwned(t, c)
+		owner := c.WaitOwner("a")
+		if owner == c.Leader() {
+			if _, err := c.Client().HandOver(t.Context(), "a", "", "test"); err != nil {
+				t.Fatal(err)
+			}
+			c.Settle()
+			owner = c.WaitOwner("a")
+		}
+		third := 6 - owner - c.Leader()
+		c.FlawLink(third, 0, 400)
+		c.Kill(owner)
+		c.Advance(time.Minute)
+		c.FlawLink(third, 0, 0)
+		if next := c.WaitOwner("a"); next == owner {
+			t.Errorf("the killed node n%d still owns the chain", next)
+		}
+	})
+}
+
 // losesWrites runs a store whose writes never leave their node, and reports whether an owner has missed one.
 func losesWrites(t *testing.T, seed int64, faults testcluster.Faults) bool {
 	var mu sync.Mutex

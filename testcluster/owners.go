@@ -112,8 +112,17 @@ func (c *Cluster) checkOwners() {
 	v := c.View(leader)
 	c.services.Check(&v.View, func(id placement.NodeID) bool {
 		m := c.member(c.Number(id))
-		return m.running() && c.Connected(leader, m.number) && !m.disk.stalled()
+		return m.running() && c.canReplicate(leader, m)
 	})
+}
+
+// canReplicate reports whether m can receive and store the leader's entries. Heartbeats do not show that: they need no
+// disk, and are short enough for any MTU.
+func (c *Cluster) canReplicate(leader int, m *member) bool {
+	c.mu.Lock()
+	isCut := slices.Contains(c.oneWay, [2]int{leader, m.number}) || slices.Contains(c.oneWay, [2]int{m.number, leader})
+	c.mu.Unlock()
+	return !isCut && c.Connected(leader, m.number) && !m.smallMTU.Load() && !m.disk.stalled()
 }
 
 // hasQuorum reports whether a majority of the voters can store what the leader sends. A voter whose disk hangs
@@ -133,7 +142,7 @@ func (c *Cluster) workingVoters(i int) (count int) {
 	}
 	for _, m := range c.all() {
 		s, ok := m.status()
-		if ok && votes[s.Instance] && c.Connected(i, m.number) && !m.disk.stalled() && !m.process().ending() {
+		if ok && votes[s.Instance] && c.canReplicate(i, m) && !m.process().ending() {
 			count++
 		}
 	}

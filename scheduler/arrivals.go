@@ -6,25 +6,26 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// findEarlier finds the chains to which the exception for arriving workers applies (docs/internals/rules.md#w18).
-// They got their owners before the last arrival, so each moves at most once for it. Whoever has supplied scores
-// or set a cooldown relies on the plain rule.
-func (x *projection) findEarlier(in *Input) {
-	if x.facts == nil || x.facts.Arrived == placement.Never || x.state.FeatureLevel < feature.Steady {
+// findOwnedBeforeArrival finds the chains that got their owners before the last worker arrived. These chains may
+// skip their cooldown to fill the new worker (docs/internals/rules.md#w18). A chain that moves gets a newer owner,
+// so it skips at most one cooldown per arrival. There is no such exception where a user has supplied scores or set
+// a cooldown, because that user relies on the plain rule.
+func (x *projection) findOwnedBeforeArrival(in *Input) {
+	if x.telemetry == nil || x.telemetry.Arrived == placement.Never || x.state.FeatureLevel < feature.Steady {
 		return
 	}
-	usersScorer := in.Scorer == nil || in.Watch != nil || in.Scorer.Traits().Name != builtIn
+	usersScorer := in.Scorer == nil || in.Watch != nil || in.Scorer.Traits().Name != builtInName
 	// A pool and a chain record whether their cooldown was set. The configuration has only the value.
 	cooldownSet := x.pool.Policy().Cooldown != 0 || in.Config.Cooldown != placement.DefaultConfig().Cooldown
 	if usersScorer || cooldownSet {
 		return
 	}
 	pushed := scoring.PushedIn(&x.view, x.now)
-	x.earlier = map[ChainID]bool{}
+	x.ownedBeforeArrival = map[ChainID]bool{}
 	x.state.MembersOf(x.pool.ID).Chains.Ascend("", func(id ChainID, _ struct{}) bool {
 		c, o := x.state.Chain(id), x.state.Owner(id)
-		if !o.Vacant() && o.Since < x.facts.Arrived && c.Spec.Cooldown == nil && len(pushed.For(c)) == 0 {
-			x.earlier[id] = true
+		if !o.Vacant() && o.Since < x.telemetry.Arrived && c.Spec.Cooldown == nil && len(pushed.For(c)) == 0 {
+			x.ownedBeforeArrival[id] = true
 		}
 		return true
 	})
@@ -32,18 +33,19 @@ func (x *projection) findEarlier(in *Input) {
 
 // skipsCooldown reports whether a chain is in its cooldown, but may move for an arriving worker. x may be nil.
 func (x *projection) skipsCooldown(id ChainID) bool {
-	return x != nil && x.earlier[id] && x.facts.Uneven && x.now < x.state.CoolingUntil(x.state.Chain(id))
+	return x != nil && x.ownedBeforeArrival[id] && x.telemetry.Uneven && x.now < x.state.CoolingUntil(x.state.Chain(id))
 }
 
-// forArrival reports whether an eviction falls under the exception.
-func (x *projection) forArrival(d *placement.Decision) bool {
-	return d.Cause == placement.CauseBalance && x.earlier[d.Chain]
+// isForArrival reports whether an eviction falls under the exception for arriving workers, and so sets no return
+// ban.
+func (x *projection) isForArrival(d *placement.Decision) bool {
+	return d.Cause == placement.CauseBalance && x.ownedBeforeArrival[d.Chain]
 }
 
-// cooldownText describes the gate of the cooldown.
-func (p *pass) cooldownText(c *placement.Chain) gateText {
+// cooldownText describes the result of the cooldown check.
+func (p *pass) cooldownText(c *placement.Chain) checkText {
 	if p.pool.skipsCooldown(c.ID) {
-		return gateText{
+		return checkText{
 			text: "the chain last moved before a worker arrived, so its cooldown does not count while the pool is " +
 				"that uneven, and has no --cooldown of its own",
 			value: "0s left", limit: "0s",

@@ -15,49 +15,50 @@ func BelowFloor(in Input, visit func(scoring.LowCopy) bool) {
 	if in.Scorer == nil {
 		return
 	}
-	going := trialPass(in).visitLow(visit)
+	more := newDryRunPass(in).visitBelowFloor(visit)
 	if in.View.Pools == nil {
 		return
 	}
 	in.View.Pools.Ascend("", func(id placement.PoolID, pool *placement.Pool) bool {
-		if going && pool.Policy().Scored {
-			going = project(&in, id, in.poolFacts(id)).pass(in, false).visitLow(visit)
+		if more && pool.Policy().Scored {
+			more = project(&in, id, in.poolTelemetry(id)).newPass(in, false).visitBelowFloor(visit)
 		}
-		return going
+		return more
 	})
 }
 
-// visitLow is [BelowFloor] for the view of one pass. It reports whether visit wants more.
-func (p *pass) visitLow(visit func(scoring.LowCopy) bool) (going bool) {
-	going = true
+// visitBelowFloor is [BelowFloor] for the view of one pass. It reports whether visit wants more.
+func (p *pass) visitBelowFloor(visit func(scoring.LowCopy) bool) (more bool) {
+	more = true
 	filter := p.withoutBudgets()
 	p.view.Chains.Ascend("", func(id ChainID, c *placement.Chain) bool {
-		if p.pool == nil && withCopies(c) == nil {
+		if p.pool == nil && unlessPooled(c) == nil {
 			return true
 		}
 		waits := ""
-		for i := 0; i < len(c.Holders) && going; i++ {
+		for i := 0; i < len(c.Holders) && more; i++ {
 			h := &c.Holders[i]
 			score := p.lowScore(c, h, filter)
 			if !p.belowFloor(c, score) || p.view.Node(h.Node).Absent() || p.mustDrain(h) || p.mustLeave(c, h) {
 				continue
 			}
-			if waits == "" { // a copy behind a worse one waits for what that one waits for
+			if waits == "" { // the worst copy moves first, so all copies of the chain share its reason to wait
 				r := p.rule(proposal{kind: evicting, chain: c})
 				r.diagnose()
-				waits = waitsFor(r.failed)
+				waits = waitReason(r.failed)
 			}
 			floor := p.view.Config.FloorFor(c.Spec)
-			going = visit(scoring.LowCopy{Chain: id, Node: h.Node, Score: score, Floor: floor, Waits: waits})
+			more = visit(scoring.LowCopy{Chain: id, Node: h.Node, Score: score, Floor: floor, Waits: waits})
 		}
-		return going
+		return more
 	})
-	return going
+	return more
 }
 
-// withoutBudgets returns a pass in which the prefilter of ranked scores skips only copies that have no reason to move.
+// withoutBudgets returns a new pass with unlimited budgets, so that the built-in scorer's prefilter skips only
+// copies that have no reason to move. It returns nil with other scorers.
 func (p *pass) withoutBudgets() *pass {
-	if p.ranker == nil {
+	if p.goals == nil {
 		return nil
 	}
 	in := p.Input
@@ -72,9 +73,9 @@ func (p *pass) lowScore(c *placement.Chain, h *placement.Holder, filter *pass) p
 	if !p.view.Live(c, h) {
 		return placement.NoScore
 	}
-	if filter != nil && filter.ranker != nil && !p.belowFloor(c, p.merit(c, h.Node)) {
+	if filter != nil && filter.goals != nil && !p.belowFloor(c, p.absoluteScore(c, h.Node)) {
 		class := ClassOf(p.view, c, h)
-		if !filter.scores.Movable(&class, h.Node) || !filter.ranker.MayLeave(&class, h.Node, c) {
+		if !filter.scores.Movable(&class, h.Node) || !filter.goals.MayLeave(&class, h.Node, c) {
 			return placement.NoScore
 		}
 		return p.score(c, h.Node)
@@ -82,11 +83,11 @@ func (p *pass) lowScore(c *placement.Chain, h *placement.Holder, filter *pass) p
 	return p.shownScore(c, h.Node)
 }
 
-// waitsFor returns [scoring.LowCopy].Waits for the gate that has failed. The status has fewer names than there are
-// gates. A copy that the next pass will move counts as waiting for the budget. The name desired stands for any more
-// urgent problem of the chain, such as a missing copy, a quarantine or a restore, and for a pool that is not ready.
-func waitsFor(gate string) string {
-	switch gate {
+// waitReason maps a failed check to one of the fewer reasons that the status shows in [scoring.LowCopy].Waits. A
+// copy that the next pass will move counts as waiting for the budget. GateDesired stands for any more urgent
+// problem of the chain, such as a missing copy, a quarantine or a restore, and for a pool that is not ready.
+func waitReason(check string) string {
+	switch check {
 	case "", GateRoom:
 		return GateBudget
 	case GateScored, GateFloor, GateRelief, GateTarget, GateCost:
@@ -94,5 +95,5 @@ func waitsFor(gate string) string {
 	case GateRestoreGuard, GatePool, GateCopies, GateLeaving, GateQuarantine:
 		return GateDesired
 	}
-	return gate
+	return check
 }

@@ -10,10 +10,11 @@ import (
 type byName struct {
 	Simple
 	view     *placement.View
-	sessions map[NodeID][]NodeID // by name; several workers may have one
+	sessions map[NodeID][]NodeID // the sessions of each worker name; workers may share a name
 }
 
-// withNames returns s itself, unless the nodes of view stand for workers.
+// withNames wraps the scorer in [byName] if the view shows a pool with workers. Otherwise it returns the scorer
+// unchanged.
 func withNames(s Simple, view *placement.View) Simple {
 	var sessions map[NodeID][]NodeID
 	view.Nodes.Ascend("", func(id NodeID, n *placement.Node) bool {
@@ -34,8 +35,8 @@ func withNames(s Simple, view *placement.View) Simple {
 	return byName{s, view, sessions}
 }
 
-// BestAlternative also excludes each name all of whose sessions are excluded. For a name, it returns a
-// session.
+// BestAlternative translates between sessions and worker names. It excludes a name if all sessions with that name
+// are excluded. If the scorer answers with a name, it returns a session with that name.
 func (s byName) BestAlternative(chain ChainID, exclude []NodeID) (NodeID, float64, bool) {
 	excluded := make(map[NodeID]bool, len(exclude))
 	for _, id := range exclude {

@@ -7,7 +7,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// Class has all properties of a copy, except its node, that decide whether balance might
+// Class has all properties of a copy, except its node, that decide whether the rebalancer might
 // move it. [Scores] can answer for all copies of a class on a node at once.
 type Class struct {
 	Floor, Gap float64 // of the chain, -1 = use the configuration
@@ -24,7 +24,7 @@ type Class struct {
 	Near            string
 	Racks           string // zone, a tab and rack of the other copies, like Zones; "" unless the copy shares its rack
 	Apart, Colocate bool   // the chain has an anti-affinity, a colocation
-	Adapter         bool   // the chain has acks
+	Adapter         bool   // the chain is a database
 }
 
 // ClassOf returns the class of the copy of c on one of its holders. It depends only on the
@@ -36,9 +36,9 @@ func ClassOf(v *placement.View, c *placement.Chain, h *placement.Holder) Class {
 	return class
 }
 
-// nodesUsual is the capacity of buffers for a chain's nodes. It is enough for nearly every
+// nodeBufferSize is the capacity of buffers for a chain's nodes. It is enough for nearly every
 // chain.
-const nodesUsual = placement.DesiredMax + 1
+const nodeBufferSize = placement.DesiredMax + 1
 
 // nodesOf appends the nodes of c's holders to list, nil for nodes that are not members.
 func nodesOf(nodes placement.Table[placement.NodeID, *placement.Node], c *placement.Chain, list []*placement.Node) []*placement.Node {
@@ -72,7 +72,7 @@ func appendZones(text []byte, c *placement.Chain, i int, nodes []*placement.Node
 	if c.Spec.Spread == placement.SpreadNone && c.Spec.MaxPerZone <= 0 && c.Spec.Isolate == "" {
 		return text
 	}
-	var zones [nodesUsual]string
+	var zones [nodeBufferSize]string
 	list := zones[:0]
 	for k, n := range nodes {
 		if o := &c.Holders[k]; k != i && n != nil && n.Zone != "" && !o.Lost && o.Phase != placement.Dropping {
@@ -96,7 +96,7 @@ func racksOf(c *placement.Chain, i int, nodes []*placement.Node) string {
 	if own == nil || isolate == "" && (own.Rack == "" || c.Spec.Spread == placement.SpreadNone) {
 		return ""
 	}
-	var buffer [nodesUsual]*placement.Node
+	var buffer [nodeBufferSize]*placement.Node
 	others, shares := buffer[:0], false
 	for k, n := range nodes {
 		if o := &c.Holders[k]; k != i && n != nil && !o.Lost && o.Phase != placement.Dropping {

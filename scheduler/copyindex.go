@@ -8,37 +8,38 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// copyIndex has the copies on one node that balance might move, by class.
+// copyIndex has the copies on one node that the rebalancer might move, by class.
 type copyIndex struct {
 	copies  []*classCopies
 	byClass map[Class]*classCopies
-	last    *classCopies // the one that of returned last
+	last    *classCopies // caches the last result of classFor
 }
 
-// classCopies has the chains with a copy of one class on one node, by what they take of it.
+// classCopies holds the copies of one class on one node, grouped by similar use of resources.
 type classCopies struct {
 	class  Class
-	keys   []uint64 // of groups, sorted
+	keys   []uint64 // sorted; keys[i] is the key of groups[i]
 	groups []*similarCopies
 }
 
 // Similarity is the largest factor between the weights, the sizes, or the amounts of a named
-// resource of two copies that balance calls similar.
+// resource of two copies that the rebalancer calls similar.
 const Similarity = 1.25
 
-// similarCopies has the chains whose copies are similar in all that they take of a node.
+// similarCopies is a group of copies on one node with similar weights, sizes and named resources; see [Similarity].
 type similarCopies struct {
-	key    uint64
-	chains chainSet
-	sum    uint64 // of the fingerprints of the copies
-	weight int64  // of all the copies
+	key            uint64
+	chains         chainSet
+	fingerprintSum uint64 // shows whether all copies are equal; see sample
+	weight         int64  // the total weight of the copies
 
-	first *placement.Chain // the first of chains; nil = not looked up yet
-	print uint64           // its fingerprint
-	tie   uint64           // orders groups that gain the same; it changes with each move, so that they take turns
+	first      *placement.Chain // the first of chains; nil = not looked up yet
+	firstPrint uint64           // the fingerprint of the first chain's copy
+	tieBreak   uint64           // orders groups of equal gain; changes with each move, so groups take turns
 }
 
-// demandKeys returns a key that similar copies share, and a fingerprint that only equal ones do.
+// demandKeys summarizes the resources that a copy uses. Similar copies have the same key, and only equal copies
+// have the same fingerprint.
 func demandKeys(v *placement.View, c *placement.Chain, node placement.NodeID) (key, fingerprint uint64) {
 	weight, size := v.WeightOn(c, node), c.StoredBytes()
 	named := uint64(0)
@@ -47,9 +48,10 @@ func demandKeys(v *placement.View, c *placement.Chain, node placement.NodeID) (k
 		for _, b := range []byte(r.Name) {
 			named = mix(named, int64(b))
 		}
-		named, fingerprint = mix(named, int64(rankOf(int64(r.Amount), 2))), mix(fingerprint, int64(r.Amount))
+		named, fingerprint = mix(named, int64(bucketOf(int64(r.Amount), 2))), mix(fingerprint, int64(r.Amount))
 	}
-	return uint64(rankOf(weight, 3))<<55 | uint64(rankOf(size, 2))<<46 | named>>18, fingerprint //nolint:gosec // ranks are below 512
+	//nolint:gosec // buckets are below 512
+	return uint64(bucketOf(weight, 3))<<55 | uint64(bucketOf(size, 2))<<46 | named>>18, fingerprint
 }
 
 // mix returns a hash of a hash and a number.
@@ -58,8 +60,8 @@ func mix(hash uint64, x int64) uint64 {
 	return hi ^ lo
 }
 
-// rankOf returns the rank of a number, which keeps that many of its bits after the first.
-func rankOf(x int64, kept int) int {
+// bucketOf returns the logarithmic bucket of a number. Each power of two is divided into 2^kept buckets.
+func bucketOf(x int64, kept int) int {
 	if x < 1<<kept {
 		return int(max(x, 0))
 	}
@@ -67,19 +69,19 @@ func rankOf(x int64, kept int) int {
 	return (n-kept)<<kept + int(x>>(n-kept-1))&(1<<kept-1)
 }
 
-// sample returns the first chain, and whether all copies take exactly as much as its own.
+// sample returns the group's first chain, and whether all copies in the group use exactly the same resources.
 func (g *similarCopies) sample(v *placement.View, node placement.NodeID) (c *placement.Chain, equal bool) {
 	if g.first == nil {
 		id := g.chains.Min()
 		g.first = v.Chain(id)
-		_, g.print = demandKeys(v, g.first, node)
-		g.tie = mix(chainset.Hash(id), int64(g.chains.Len()))
+		_, g.firstPrint = demandKeys(v, g.first, node)
+		g.tieBreak = mix(chainset.Hash(id), int64(g.chains.Len()))
 	}
-	return g.first, g.sum == g.print*uint64(g.chains.Len()) //nolint:gosec // a length
+	return g.first, g.fingerprintSum == g.firstPrint*uint64(g.chains.Len()) //nolint:gosec // a length
 }
 
-// of returns the copies with that key.
-func (c *classCopies) of(key uint64) *similarCopies {
+// groupFor returns the group with the given key, and creates it if necessary.
+func (c *classCopies) groupFor(key uint64) *similarCopies {
 	i, found := slices.BinarySearch(c.keys, key)
 	if !found {
 		c.keys, c.groups = slices.Insert(c.keys, i, key), slices.Insert(c.groups, i, &similarCopies{key: key})
@@ -87,44 +89,44 @@ func (c *classCopies) of(key uint64) *similarCopies {
 	return c.groups[i]
 }
 
-// indexCopies adds the copies of a balanced chain to its nodes' indexes, or removes them if
-// put is false.
-func (a *workIndex) indexCopies(c *placement.Chain, nodes []*placement.Node, put bool) {
+// indexCopies adds the copies of a chain that the rebalancer may move to the indexes of their nodes, or removes
+// them if put is false.
+func (x *workIndex) indexCopies(c *placement.Chain, nodes []*placement.Node, put bool) {
 	class := specClass(c.Spec)
 	var buffer [64]byte
-	key, fingerprint := demandKeys(&a.view, c, "")
+	key, fingerprint := demandKeys(&x.view, c, "")
 	for i := range nodes {
 		h := &c.Holders[i]
-		if !settled(h) || h.Lost {
+		if !isReady(h) || h.Lost {
 			continue
 		}
-		s := a.copiesOn[h.Node]
+		s := x.copiesOn[h.Node]
 		if s == nil {
 			s = &copyIndex{byClass: map[Class]*classCopies{}}
-			a.copiesOn[h.Node] = s
+			x.copiesOn[h.Node] = s
 		}
 		if c.Spec.Owned { // the owner's copy may weigh more
-			key, fingerprint = demandKeys(&a.view, c, h.Node)
+			key, fingerprint = demandKeys(&x.view, c, h.Node)
 		}
 		class.Racks = racksOf(c, i, nodes)
-		all := s.of(&class, appendZones(buffer[:0], c, i, nodes))
-		g := all.of(key)
+		all := s.classFor(&class, appendZones(buffer[:0], c, i, nodes))
+		g := all.groupFor(key)
 		if g.first = nil; put {
 			g.chains.Insert(c.ID)
-			g.sum += fingerprint
-			g.weight += a.view.WeightOn(c, h.Node)
+			g.fingerprintSum += fingerprint
+			g.weight += x.view.WeightOn(c, h.Node)
 		} else {
 			g.chains.Delete(c.ID)
-			g.sum -= fingerprint
-			g.weight -= a.view.WeightOn(c, h.Node)
+			g.fingerprintSum -= fingerprint
+			g.weight -= x.view.WeightOn(c, h.Node)
 			s.prune(all, g)
 		}
 	}
 }
 
-// of returns the copies of the class with those zones. The zones are passed as bytes, so that
-// only a new class allocates a string.
-func (s *copyIndex) of(class *Class, zones []byte) *classCopies {
+// classFor returns the entry for a class with the given zones, and creates it if necessary. The zones are passed as
+// bytes, so that only a new class allocates a string.
+func (s *copyIndex) classFor(class *Class, zones []byte) *classCopies {
 	key := *class
 	if key.Zones = string(zones); s.last != nil && s.last.class == key {
 		return s.last

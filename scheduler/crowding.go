@@ -7,12 +7,14 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// Crowding says which nodes a node may differ from by enough to move a copy for an anti-affinity.
-// It is kept between passes, so that a pass need not look at a million chains whose anti-affinity
-// is met as well as it can be. It does not follow the decisions of the present pass.
+// Crowding says where to look for a node whose number of anti-affinity conflicts differs from a given node's by
+// enough to move a copy: nowhere, in other zones, or also in the same zone.
+//
+// It is kept between passes, so that a pass can skip a million chains whose anti-affinity cannot be improved. It
+// does not reflect the decisions of the current pass.
 type Crowding int8
 
-// Crowdings, each of which includes those before.
+// Values of Crowding. Each value includes the nodes of the values before it.
 const (
 	CrowdedNowhere     Crowding = iota // none
 	CrowdedAcrossZones                 // nodes in other zones
@@ -45,43 +47,43 @@ type (
 
 // crowdingIndex has the crowding of all anti-affinities.
 type crowdingIndex struct {
-	crowded map[placement.NodeID]comparisons
-	meeting []*peerGroup // groups whose copies meet on some node
-	nodes   *nodeIndex   // that the groups were compared on
+	crowded     map[placement.NodeID]comparisons
+	conflicting []*peerGroup // groups that may have a conflict on some node
+	nodes       *nodeIndex   // the nodes for which the crowding was computed
 }
 
 // groupCrowding is the crowding of one anti-affinity.
 type groupCrowding struct {
-	oneSided int // chains that are members or namers, but not both
-	mixed    int // nodes with a member and a namer
-	doubled  int // nodes with two members
+	oneSided     int // chains that have the label or avoid it, but not both
+	mixedNodes   int // nodes with both a copy that has the label and one that avoids it
+	doubledNodes int // nodes with two or more copies that have the label
 
-	listed   bool // it is in crowdingIndex.meeting
+	listed   bool // it is in crowdingIndex.conflicting
 	crowding map[placement.NodeID]comparison
 }
 
-// meet adds (sign 1) or subtracts (-1) the copies on one node.
-func (g *groupCrowding) meet(n peerCount, sign int) {
+// countNode adds (sign 1) or subtracts (-1) the copies on one node.
+func (g *groupCrowding) countNode(n peerCount, sign int) {
 	if n.members > 0 && n.namers > 0 {
-		g.mixed += sign
+		g.mixedNodes += sign
 	}
 	if n.members > 1 {
-		g.doubled += sign
+		g.doubledNodes += sign
 	}
 }
 
-// meets reports whether some copy may be on a node with one that it should keep away from.
-func (g *peerGroup) meets() bool {
-	return g.wanted > 0 && (g.doubled > 0 || g.oneSided > 0 && g.mixed > 0)
+// mayConflict reports whether two copies that should be kept apart may share a node.
+func (g *peerGroup) mayConflict() bool {
+	return g.namerCount > 0 && (g.doubledNodes > 0 || g.oneSided > 0 && g.mixedNodes > 0)
 }
 
-// survey updates the crowding of the groups that have changed, or of all if the nodes have.
-func (x *crowdingIndex) survey(changed []*peerGroup, nodes *nodeIndex) {
+// updateCrowding updates the crowding of the groups that have changed, or of all if the nodes have.
+func (x *crowdingIndex) updateCrowding(changed []*peerGroup, nodes *nodeIndex) {
 	if x.crowded == nil {
 		x.crowded = map[placement.NodeID]comparisons{}
 	}
 	if x.nodes != nil && !x.nodes.sameZones(nodes) {
-		changed = slices.Concat(x.meeting, changed)
+		changed = slices.Concat(x.conflicting, changed)
 	}
 	for _, g := range changed {
 		x.tally(g, -1)
@@ -90,17 +92,17 @@ func (x *crowdingIndex) survey(changed []*peerGroup, nodes *nodeIndex) {
 	x.nodes = nodes
 	ended := false
 	for _, g := range changed {
-		if g.meets() && g.crowding == nil {
+		if g.mayConflict() && g.crowding == nil {
 			g.compare(nodes)
 			x.tally(g, 1)
 		}
-		if g.meets() && !g.listed {
-			x.meeting = append(x.meeting, g)
+		if g.mayConflict() && !g.listed {
+			x.conflicting = append(x.conflicting, g)
 		}
-		ended, g.listed = ended || g.listed && !g.meets(), g.meets()
+		ended, g.listed = ended || g.listed && !g.mayConflict(), g.mayConflict()
 	}
 	if ended {
-		x.meeting = slices.DeleteFunc(x.meeting, func(g *peerGroup) bool { return !g.listed })
+		x.conflicting = slices.DeleteFunc(x.conflicting, func(g *peerGroup) bool { return !g.listed })
 	}
 }
 
@@ -127,7 +129,7 @@ func (g *peerGroup) compare(nodes *nodeIndex) {
 	all := nodes.zoneCount // the index of the whole cluster, after those of the zones
 	least, most := slices.Repeat([]int32{math.MaxInt32}, all+1), make([]int32, all+1)
 	for i, n := range nodes.nodes {
-		counts[i] = g.at[n.ID]
+		counts[i] = g.copiesOn[n.ID]
 		for _, z := range []int{nodes.zones[i], all} {
 			if most[z] = max(most[z], counts[i].members); n.Open() {
 				least[z] = min(least[z], counts[i].members)

@@ -1,5 +1,16 @@
 // Package scheduler decides which nodes should hold which chains.
 //
+// Most programs use this package only to supply their own scores, and need only these names:
+//
+//   - [Simple] is a scorer with two methods. [FromSimple] turns it into a [PlacementScorer].
+//   - [Custom] is a scorer made of functions that see the whole chain and node. Pass it to scorer.With to add its
+//     score to the built-in scorer.
+//   - [Registry] holds a node's active scorer. Call [Registry.Install], and set the registry in cluster.Config.
+//
+// See docs/concepts/scorers.md. The other names serve the leader, the simulator and the built-in scorer.
+//
+// # How a pass works
+//
 // [Decide] is a pure function of the state, the telemetry, the time and a scorer. It
 // returns a bounded list of decisions, each with its reason. Package fsm checks every
 // decision again when it applies it. The leader, the dry run and [Explain] use the same
@@ -10,7 +21,7 @@
 // names the chain's revision, which the first accepted one changes. Later stages take
 // earlier decisions into account, see [Reservations].
 //
-// With the scores of package scorer, a copy that fits nowhere may first make room, and balance may
+// With the scores of package scorer, a copy that fits nowhere may first make room, and the rebalancer may
 // swap two copies; see docs/concepts/scoring.md.
 //
 // Scores come from package scorer, or from the user's own [Simple] or [Custom]. Only a
@@ -22,17 +33,25 @@
 // use, as a [Registry] is. The [Scores] that it returns for a pass are used by one
 // goroutine.
 //
+// # Terms
+//
+//   - A [Gate] is a check that a decision must pass. An [Axis] is a component of a score.
+//   - A node is open if it may get copies, and busy if its budget allows no more moves.
+//   - The built-in scorer compares nodes on goals in order of priority. The last goal, [GoalLevel], is even load.
+//   - An eviction round is a batch of chains that a node gives up or takes before it waits for the effect.
+//
 // # Files
 //
-//	pass, plan, planner                                         a pass; start with pass.go
-//	balance, holds, evictafter, evictshare                      the rebalancer's rule
-//	evict, belowfloor                                           the moves that it allows, and the copies that wait
-//	forced, ending, repair, leave, excess, balancestage         the stages of a pass
-//	victim, donors, swap, room, relief, slowcopy                what the stages share, and special moves
-//	target, gate, crowding, reservations                        where a copy may go
-//	index, copyindex, wait, stuck                               which chains need work
-//	scorer, simple, registry, ranker, calls                     scorers, and the calls of users' code
-//	owners, nextowner, successor, ownerload, ownerscores        which copy owns a chain
-//	pool, projection, byname                                    pools that the scorer places
-//	explain, explainbalance, explainnode, gatetext, nodetext    the reasons, in words
+//	pass, plan, planner                                     a pass; start with pass.go
+//	balance, holds, evictafter, evictshare                  the rebalancer's rule
+//	evict, belowfloor                                       the moves that it allows, and the copies that wait
+//	forced, endmoves, repair, drainconstraint, excess       the stages for necessary work
+//	balancestage, sourcenodes, victim                       which copies the rebalancer tries
+//	swap, room, colocated, relief, slowcopy                 special moves
+//	target, placeorwait, peers, crowding, reservations      where a copy may go
+//	index, copyindex                                        which chains need work
+//	scorer, simple, registry, goalscores, scorercalls       scorers, and the calls of users' code
+//	owners, nextowner, successor, ownerload, ownerscores    which copy owns a chain
+//	pool, projection, byname                                pools that the scorer places
+//	explain*, check, *text, drainprogress                   the reasons, in words
 package scheduler

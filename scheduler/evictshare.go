@@ -11,7 +11,10 @@ import (
 )
 
 // A user's score often follows the load of a node, and shows the effect of a move only later. With evict_share
-// below 1, such a score therefore takes chains from a node in rounds (docs/internals/rules.md#s36).
+// below 1, such a score therefore evicts only a share of a node's chains at a time, and then waits for the effect.
+// Each batch is an eviction round (docs/internals/rules.md#s36), which has nothing to do with a round of the
+// leader's loop. Without the limit, a busy n1 could lose all its chains to n2 before its score recovers, and n2
+// would be the next to fall below the floor.
 
 // scoredBy returns [placement.Decision.ScoredBy] for a copy or an owner that is below the floor.
 func (r *ruling) scoredBy() string {
@@ -20,10 +23,10 @@ func (r *ruling) scoredBy() string {
 	case p.view.FeatureLevel < feature.Paced || r.kind&(evicting|handingOver) == 0:
 		return ""
 	case r.kind == handingOver:
-		source = r.ownersOpinion().Source
-	case p.ranker != nil:
+		source = r.ownerPushedScore().Source
+	case p.goals != nil:
 		var ok bool
-		if source, ok = p.ranker.ScoredBy(r.chain.ID, r.from); !ok {
+		if source, ok = p.goals.ScoredBy(r.chain.ID, r.from); !ok {
 			return ""
 		}
 	}
@@ -33,30 +36,32 @@ func (r *ruling) scoredBy() string {
 	return fmt.Sprintf("%s%.100s", relief.ByScorer, nameOf(p.Scorer, p.Scorer.Traits().Name))
 }
 
-// inRound reports whether the node may give up the chain in its present round, or needs no round for it.
-func (r *ruling) inRound() bool {
+// isWithinShare reports whether evict_share lets the victim's node give up the chain now, or does not apply to the
+// move.
+func (r *ruling) isWithinShare() bool {
 	p := r.p
-	r.paced = relief.Paced(p.view) && r.scoredBy() != ""
-	if !r.paced {
+	r.shareLimited = relief.Paced(p.view) && r.scoredBy() != ""
+	if !r.shareLimited {
 		return true
 	}
-	if _, ok := r.give(); !ok {
-		r.reached(r.nextRound())
+	if _, ok := r.roundAfterMove(); !ok {
+		r.hasReached(r.nextRoundAt())
 		return false
 	}
 	return r.kind == handingOver || !p.handsOverFirst(r.from)
 }
 
-// give is [relief.Give] for the move, with the decisions of the pass.
-func (r *ruling) give() (placement.Relief, bool) {
-	next, ok := relief.Give(r.p.view, r.p.r.node(r.from), r.kind == handingOver)
+// roundAfterMove returns the source node's eviction round with this move counted, and whether the round allows the
+// move. It includes the earlier decisions of the pass, and changes nothing.
+func (r *ruling) roundAfterMove() (placement.Relief, bool) {
+	next, ok := relief.Give(r.p.view, r.p.reserved.plannedNode(r.from), r.kind == handingOver)
 	begins := next.Given == 1
-	return next, ok && (!begins || r.p.Now >= r.nextRound())
+	return next, ok && (!begins || r.p.Now >= r.nextRoundAt())
 }
 
-// nextRound returns the earliest time for the next round of the node that gives up the chain.
-func (r *ruling) nextRound() placement.Time {
-	last := r.p.r.node(r.from).Relief
+// nextRoundAt returns the earliest start of the source node's next eviction round.
+func (r *ruling) nextRoundAt() placement.Time {
+	last := r.p.reserved.plannedNode(r.from).Relief
 	if r.score < r.floor-r.gap {
 		return relief.WaitsUntil(last)
 	}
@@ -71,7 +76,7 @@ func (p *pass) handsOverFirst(node NodeID) bool {
 		return first
 	}
 	p.view.OwnedOn(node).Ascend("", func(id ChainID, _ struct{}) bool {
-		c := withCopies(p.view.Chain(id))
+		c := unlessPooled(p.view.Chain(id))
 		if c == nil || p.view.Owner(id).Yielding != "" {
 			return true
 		}
@@ -84,19 +89,20 @@ func (p *pass) handsOverFirst(node NodeID) bool {
 	return first
 }
 
-// receiver is a node that may take a chain in its present round.
+// receiver is a node that evict_share still allows to take a chain.
 type receiver struct {
 	id    NodeID
-	merit placement.Score
+	score placement.Score
 }
 
 // compare puts the better receiver first.
-func (a receiver) compare(b receiver) int { return cmp.Compare(b.merit, a.merit) }
+func (a receiver) compare(b receiver) int { return cmp.Compare(b.score, a.score) }
 
-// findFittest replaces the target of a paced move by the fittest node whose round has room, and reports whether
-// there is one. The usual target has the least load, but the score knows better which node can take more.
+// findFittest applies evict_share to the target. It picks the fittest node that has not yet taken its share, and
+// reports whether there is one. The usual target is the least loaded node, but the user's score shows better which
+// node can take more. Moves that evict_share does not limit always pass.
 func (r *ruling) findFittest() bool {
-	if !r.paced {
+	if !r.shareLimited {
 		return true
 	}
 	nodes, next := r.receivers()
@@ -106,46 +112,47 @@ func (r *ruling) findFittest() bool {
 		for ; len(nodes) > 0 && nodes[0].compare(best) == 0; nodes = nodes[1:] {
 			r.query.among = append(r.query.among, nodes[0].id)
 		}
-		if r.findAmong() {
+		if r.findTargetAmong() {
 			return true
 		}
 	}
-	r.until = next
+	r.retryAt = next
 	return false
 }
 
-// findAmong reports whether one of the nodes of the query takes the chain, and makes it the target.
-func (r *ruling) findAmong() bool {
+// findTargetAmong picks the target from r.query.among, and reports whether any of those nodes can take the chain.
+func (r *ruling) findTargetAmong() bool {
 	switch {
 	case r.kind == handingOver:
 		return r.findOwner()
-	case r.p.ranker == nil:
+	case r.p.goals == nil:
 		return r.findTarget()
 	}
-	// These nodes meet all goals as well as the usual target does. Their relative scores would count their load.
-	to, _, found := r.p.best(r.chain, r.query, placement.NoScore)
+	// These nodes meet all goals as well as the usual target does. Accept any score, because a relative score would
+	// hold their load against them.
+	to, _, found := r.p.bestTarget(r.chain, r.query, placement.NoScore)
 	r.to = cmp.Or(to, r.to)
 	return found
 }
 
-// receivers returns the nodes that may take the chain in their present round, the best first. next is when the
-// first of the others may again.
+// receivers returns the nodes that evict_share allows to take the chain now, the best first. next is the earliest
+// time at which a node that has taken its share may take more.
 func (r *ruling) receivers() (nodes []receiver, next placement.Time) {
 	p, c := r.p, r.chain
-	given, _ := r.give()
+	given, _ := r.roundAfterMove()
 	for _, id := range p.index.nodes.open {
-		n := p.r.node(id)
+		n := p.reserved.plannedNode(id)
 		x := receiver{id: id}
 		switch {
 		case r.kind == handingOver && c.Holder(id) == nil:
 			continue
 		case r.kind == handingOver:
-			x.merit = p.scoreAsOwner(c, id)
-		case p.ranker == nil: // the user's scorer chooses among equals
-		case !p.admit(c, r.query, id).OK() || p.ranker.Outranked(c.ID, r.from, id):
+			x.score = p.scoreAsOwner(c, id)
+		case p.goals == nil: // the user's scorer chooses among equals
+		case !p.admit(c, r.query, id).OK() || p.goals.Outranked(c.ID, r.from, id):
 			continue
 		default:
-			x.merit = p.merit(c, id)
+			x.score = p.absoluteScore(c, id)
 		}
 		if _, ok := relief.Take(p.view, n, r.kind == handingOver, given.Base); ok {
 			nodes = append(nodes, x)
@@ -157,27 +164,27 @@ func (r *ruling) receivers() (nodes []receiver, next placement.Time) {
 	return nodes, next
 }
 
-// shareText says for which round a move waits.
-func (r *ruling) shareText() gateText {
+// shareText describes why evict_share delays the move.
+func (r *ruling) shareText() checkText {
 	p := r.p
-	w := gateText{limit: fmt.Sprintf("evict_share %v", p.view.Config.EvictShare)}
-	_, mayGive := r.give()
+	desc := checkText{limit: fmt.Sprintf("evict_share %v", p.view.Config.EvictShare)}
+	_, mayGive := r.roundAfterMove()
 	switch {
 	case r.to != "":
-		w.text = "each better node has taken its share for this round, and waits for the effect (evict_share)"
-		w.change = fmt.Sprintf("the moves to node %s have ended, and their effect shows", r.to)
+		desc.text = "each better node has taken its share for this round, and waits for the effect (evict_share)"
+		desc.change = fmt.Sprintf("the moves to node %s have ended, and their effect shows", r.to)
 	case mayGive:
-		w.text = "it first hands over the chains that it owns, in rounds (evict_share)"
-		w.change = "these hand-overs are done, and the node is still below the floor"
+		desc.text = "it first hands over the chains that it owns, in rounds (evict_share)"
+		desc.change = "these hand-overs are done, and the node is still below the floor"
 	default:
-		round := p.r.node(r.from).Relief
-		w.text = fmt.Sprintf("it has given up %d of its chains in this round, and waits for the effect (evict_share)",
+		round := p.reserved.plannedNode(r.from).Relief
+		desc.text = fmt.Sprintf("it has given up %d of its chains in this round, and waits for the effect (evict_share)",
 			round.Given)
-		w.change = fmt.Sprintf("the moves off node %s have ended, and that has not helped", r.from)
+		desc.change = fmt.Sprintf("the moves off node %s have ended, and that has not helped", r.from)
 	}
-	if r.until != placement.Never {
-		w.value = p.span(r.until) + " left"
-		w.change = fmt.Sprintf("%s have passed, and node %s is still below the floor", p.span(r.until), r.from)
+	if r.retryAt != placement.Never {
+		desc.value = p.timeUntil(r.retryAt) + " left"
+		desc.change = fmt.Sprintf("%s have passed, and node %s is still below the floor", p.timeUntil(r.retryAt), r.from)
 	}
-	return w
+	return desc
 }

@@ -10,17 +10,17 @@ import (
 // (docs/internals/rules.md#s8).
 func (p *pass) examineExcess(c *placement.Chain) {
 	live := p.view.LiveCount(c)
-	if len(c.Moves) > 0 || !surplus(c, live) {
+	if len(c.Moves) > 0 || !hasSurplus(c, live) {
 		return
 	}
 	reason := placement.Reason{Name: placement.ReasonReplaced, Detail: fmt.Sprintf("%d live copies exist elsewhere", live)}
 	worst := func(among func(*placement.Holder) bool) *placement.Holder {
-		return p.worst(c, func(h *placement.Holder) bool { return among(h) && !p.view.LastWithData(c, h.Node) })
+		return p.worstHolder(c, func(h *placement.Holder) bool { return among(h) && !p.view.LastWithData(c, h.Node) })
 	}
-	victim := worst(func(h *placement.Holder) bool { return replaced(*h) })
+	victim := worst(func(h *placement.Holder) bool { return isReplaceable(*h) })
 	if victim == nil {
 		reason = placement.Reason{Name: placement.ReasonSurplus, Detail: fmt.Sprintf("%d live copies, %d desired", live, c.Spec.Desired)}
-		victim = worst(settled)
+		victim = worst(isReady)
 	}
 	if victim == nil {
 		return
@@ -30,13 +30,13 @@ func (p *pass) examineExcess(c *placement.Chain) {
 		if p.handOver(c, victim.Node, placement.CauseExcess) {
 			return
 		}
-		victim = worst(func(h *placement.Holder) bool { return settled(h) && !p.view.Owns(c.ID, h.Node) })
+		victim = worst(func(h *placement.Holder) bool { return isReady(h) && !p.view.Owns(c.ID, h.Node) })
 		if victim == nil {
 			return
 		}
 		verdict = p.view.MayDropSurplus(c, victim.Node)
 	}
-	if !p.gate(GateMinReady, verdict.OK(), func() gateText { return minReadyText(verdict) }) {
+	if !p.check(GateMinReady, verdict.OK(), func() checkText { return minReadyText(verdict) }) {
 		return
 	}
 	p.decide(c, placement.Decision{

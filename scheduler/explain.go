@@ -26,7 +26,7 @@ type NodeRating struct {
 	Code     placement.Code  // why it is not eligible
 	Why      string          // the same in words, to be put after the name of the node
 	Score    placement.Score // NoScore = none
-	Limiting string          // the axis that limits the score
+	Limiting string          // the name of the component that limits the score
 	Axes     []Axis
 }
 
@@ -47,11 +47,11 @@ type Explanation struct {
 // DecidingGoal says why a node is better or worse for a copy than another one.
 type DecidingGoal struct {
 	Goal  string           // one of the Goal constants
-	Axis  string           // the part of it that differs
+	Axis  string           // the score component in which the two nodes differ
 	Node  placement.NodeID // the target of the decision or, without one, the node in question
 	Other placement.NodeID // the victim of a balance move, else the best other node; "" = there is none
 
-	Found, OtherFound string // their numbers in that axis
+	Found, OtherFound string // the values of that component for Node and Other, as text
 }
 
 // Explain runs the stages of Decide for one chain and records what they checked. It
@@ -62,7 +62,7 @@ func Explain(in Input, id placement.ChainID) (e Explanation, ok bool) {
 	if c == nil {
 		return Explanation{}, false
 	}
-	return trialPass(in).explanation(c, ""), true
+	return newDryRunPass(in).explanation(c, ""), true
 }
 
 // ExplainPair is Explain for one node: why its copy of the chain stays or moves or, if it
@@ -72,22 +72,22 @@ func ExplainPair(in Input, id placement.ChainID, node placement.NodeID) (e Expla
 	if c == nil || in.View.Node(node) == nil {
 		return Explanation{}, false
 	}
-	return trialPass(in).explanation(c, node), true
+	return newDryRunPass(in).explanation(c, node), true
 }
 
-// explanation is [pass.pair] with the deciding goal, and the faults of the scorer.
+// explanation is [pass.explainOnNode] with the deciding goal, and the faults of the scorer.
 func (p *pass) explanation(c *placement.Chain, node placement.NodeID) Explanation {
-	e := p.pair(c, node)
+	e := p.explainOnNode(c, node)
 	p.trace.node = ""
 	e.Goal = p.decidingGoal(c, e.Decision, node)
 	p.explainFaults(&e)
 	return e
 }
 
-// pair explains what a pass would do with c on node, or on any node if that is "".
-func (p *pass) pair(c *placement.Chain, node placement.NodeID) Explanation {
-	e := p.trial(c, node)
-	e.Holders, e.Candidates = p.holders(c), p.candidates(c)
+// explainOnNode explains what a pass would do with the chain on one node, or on any node if node is "".
+func (p *pass) explainOnNode(c *placement.Chain, node placement.NodeID) Explanation {
+	e := p.dryRun(c, node)
+	e.Holders, e.Candidates = p.rateHolders(c), p.rateCandidates(c)
 	if node == "" {
 		return e
 	}
@@ -101,7 +101,8 @@ func (p *pass) pair(c *placement.Chain, node placement.NodeID) Explanation {
 	if e.Decision == nil {
 		return e
 	}
-	if first := p.trial(c, ""); first.Decision == nil || first.Decision.From != e.Decision.From || first.Decision.To != e.Decision.To {
+	if first := p.dryRun(c, ""); first.Decision == nil || first.Decision.From != e.Decision.From ||
+		first.Decision.To != e.Decision.To {
 		e.Action, e.Cause, e.Decision = ActionNone, "", nil
 		e.Text = fmt.Sprintf("node %s could take part in a move, but another one is better: %s", node, first.Text)
 		e.WouldChange = []string{"that is done, and a copy still has to move"}
@@ -109,16 +110,17 @@ func (p *pass) pair(c *placement.Chain, node placement.NodeID) Explanation {
 	return e
 }
 
-// trial runs the stages for c, and considers only one victim or target if node is not "".
-func (p *pass) trial(c *placement.Chain, node placement.NodeID) Explanation {
+// dryRun runs the stages for one chain, and records their checks. If node is not "", only that node is considered
+// as the victim or the target.
+func (p *pass) dryRun(c *placement.Chain, node placement.NodeID) Explanation {
 	p.trace, p.plan = &trace{node: node}, Plan{}
-	delete(p.touched, c.ID)
+	delete(p.decided, c.ID)
 	p.explain(c)
 	p.withdrawEvictions()
-	e := Explanation{Chain: c.ID, Action: ActionNone, Gates: p.trace.gates}
-	for _, w := range p.trace.failed {
-		if w.change != "" && !slices.Contains(e.WouldChange, w.change) {
-			e.WouldChange = append(e.WouldChange, w.change)
+	e := Explanation{Chain: c.ID, Action: ActionNone, Gates: p.trace.checks}
+	for _, desc := range p.trace.failed {
+		if desc.change != "" && !slices.Contains(e.WouldChange, desc.change) {
+			e.WouldChange = append(e.WouldChange, desc.change)
 		}
 	}
 	e.conclude(p, c)
@@ -131,7 +133,7 @@ func (p *pass) explain(c *placement.Chain) {
 		p.explainInPool(c)
 		return
 	}
-	if !p.gate(GateRestoreGuard, p.view.RestoreGuard == nil, p.guardText) {
+	if !p.check(GateRestoreGuard, p.view.RestoreGuard == nil, p.guardText) {
 		return
 	}
 	for _, stage := range []struct {
@@ -150,7 +152,7 @@ func (p *pass) explain(c *placement.Chain) {
 		{placement.CauseOwner, p.examineOwner},
 	} {
 		p.trace.cause = stage.cause
-		if stage.examine(c); p.trace.done || p.touched[c.ID] {
+		if stage.examine(c); p.trace.done || p.decided[c.ID] {
 			return
 		}
 	}
@@ -164,12 +166,12 @@ func (p *pass) explainFreeze(c *placement.Chain) {
 		p.trace.done = true
 		return
 	}
-	p.trace.done = p.frozen() && !p.gate(GateFreeze, false, p.freezeText)
+	p.trace.done = p.isFrozen() && !p.check(GateFreeze, false, p.freezeText)
 }
 
 func (p *pass) explainForced(c *placement.Chain) {
 	for i := range p.view.Forced {
-		if f := &p.view.Forced[i]; f.Chain == c.ID && p.Now < f.Expires && !p.touched[c.ID] {
+		if f := &p.view.Forced[i]; f.Chain == c.ID && p.Now < f.Expires && !p.decided[c.ID] {
 			p.examineForced(c, f)
 		}
 	}
@@ -179,9 +181,9 @@ func (p *pass) explainForced(c *placement.Chain) {
 func (e *Explanation) conclude(p *pass, c *placement.Chain) {
 	if len(p.plan.Decisions) == 0 {
 		e.Text = "there is nothing to do"
-		// The first failed gate is that of the stage with the highest priority.
+		// The first failed check is that of the stage with the highest priority.
 		if i := slices.IndexFunc(e.Gates, func(g Gate) bool { return !g.Pass }); i >= 0 {
-			e.Text = p.purpose(c, e.Gates[i].Cause) + e.Gates[i].Text
+			e.Text = p.purposeText(c, e.Gates[i].Cause) + e.Gates[i].Text
 		}
 		return
 	}
@@ -197,10 +199,11 @@ func (e *Explanation) conclude(p *pass, c *placement.Chain) {
 	}
 }
 
-// decidingGoal compares the target of a decision, or else node, or else the worst copy of c, with
-// the best other node.
+// decidingGoal returns the goal that decides between two nodes, or nil. The first node is the decision's target.
+// Without a decision, it is the given node, or else the best node for a missing copy, or else the worst holder. See
+// [DecidingGoal] for the second node.
 func (p *pass) decidingGoal(c *placement.Chain, d *placement.Decision, node placement.NodeID) *DecidingGoal {
-	if p.ranker == nil {
+	if p.goals == nil {
 		return nil
 	}
 	var from, other placement.NodeID
@@ -215,39 +218,41 @@ func (p *pass) decidingGoal(c *placement.Chain, d *placement.Decision, node plac
 		from = node
 	case p.view.Missing(c) > 0:
 		if node == "" {
-			node, _, _ = p.best(c, targetQuery{cause: placement.CauseRepair, booked: true, later: true}, placement.NoScore)
+			node, _, _ = p.bestTarget(c, targetQuery{
+				cause: placement.CauseRepair, budgeted: true, ignoreRoom: true,
+			}, placement.NoScore)
 		}
 	default:
 		from, _ = p.victim(c)
 		if node = cmp.Or(node, from); node != from {
-			from = p.replaced(c, node, from)
+			from = p.holderToReplace(c, node, from)
 			other = from
 		}
 	}
 	if p.view.Node(node) == nil {
 		return nil
 	}
-	g := p.ranker.Contrast(c.ID, from, node, other)
+	g := p.goals.Contrast(c.ID, from, node, other)
 	g.Goal = Axis{Name: g.Axis}.Goal()
 	return &g
 }
 
-// replaced returns the holder whose copy could go to node without sharing more zones or racks: the
-// worst one if it can, else the first that can, else the worst one.
-func (p *pass) replaced(c *placement.Chain, node, worst placement.NodeID) placement.NodeID {
-	if worst == "" || p.ranker.Spreads(c.ID, worst, node) {
+// holderToReplace returns a holder whose copy could move to node without sharing more zones or racks. It prefers
+// the worst holder, and also falls back to it if no holder qualifies.
+func (p *pass) holderToReplace(c *placement.Chain, node, worst placement.NodeID) placement.NodeID {
+	if worst == "" || p.goals.Spreads(c.ID, worst, node) {
 		return worst
 	}
 	for i := range c.Holders {
-		if h := &c.Holders[i]; c.Stays(h) && p.view.Node(h.Node) != nil && p.ranker.Spreads(c.ID, h.Node, node) {
+		if h := &c.Holders[i]; c.Stays(h) && p.view.Node(h.Node) != nil && p.goals.Spreads(c.ID, h.Node, node) {
 			return h.Node
 		}
 	}
 	return worst
 }
 
-// holders returns the rating of each holder of c.
-func (p *pass) holders(c *placement.Chain) []NodeRating {
+// rateHolders returns the rating of each holder of c.
+func (p *pass) rateHolders(c *placement.Chain) []NodeRating {
 	var list []NodeRating
 	for i := range c.Holders {
 		node := c.Holders[i].Node
@@ -260,12 +265,12 @@ func (p *pass) holders(c *placement.Chain) []NodeRating {
 	return list
 }
 
-// candidates returns the rating of each node that does not hold c.
-func (p *pass) candidates(c *placement.Chain) []NodeRating {
+// rateCandidates returns the rating of each node that does not hold c.
+func (p *pass) rateCandidates(c *placement.Chain) []NodeRating {
 	var list []NodeRating
 	drain, constraint := p.index.mustMove(c)
 	victim := placement.NodeID("")
-	if !drain && !constraint && p.view.Missing(c) <= 0 { // only balance would look for a node
+	if !drain && !constraint && p.view.Missing(c) <= 0 { // only the rebalancer would look for a node
 		victim, _ = p.victim(c)
 	}
 	p.view.Nodes.Ascend("", func(id placement.NodeID, _ *placement.Node) bool {
@@ -276,7 +281,7 @@ func (p *pass) candidates(c *placement.Chain) []NodeRating {
 				v = p.view.MayReturn(c, victim, id)
 			}
 			if s.Code, s.Eligible = v.Code, v.OK(); !v.OK() {
-				s.Why = p.refused(c, victim, id, v)
+				s.Why = p.refusalText(c, victim, id, v)
 			}
 			list = append(list, s)
 		}
@@ -294,8 +299,8 @@ func (p *pass) candidates(c *placement.Chain) []NodeRating {
 	return list
 }
 
-// rate returns a node's score for c with its axes. If people see the node's fitness in place of that score, it is
-// the last axis, and its lowest part is the limiting one.
+// rate returns a node's score for the chain, with its components. If [pass.shownScore] shows the fitness instead,
+// the fitness is appended as a component, and its lowest part is named as the limiting one.
 func (p *pass) rate(c *placement.Chain, node placement.NodeID) NodeRating {
 	s := NodeRating{Node: node, Score: p.score(c, node)}
 	if p.scores != nil {

@@ -26,8 +26,8 @@ type NodeExplanation struct {
 type ChainGroup struct {
 	Chains  int
 	Action  Action
-	Cause   placement.Cause // of the action, or of the failed gate
-	Gate    string          // the gate that failed first; "" = none
+	Cause   placement.Cause // of the action, or of the failed check
+	Gate    string          // the check that failed first; "" = none
 	Code    placement.Code  // why the node is not eligible; "" = it is
 	Example placement.ChainID
 	Text    string // of the example
@@ -48,18 +48,18 @@ func ExplainNode(in Input, node placement.NodeID) (e NodeExplanation, ok bool) {
 	if v := in.View.EligibleTarget(&empty, node); !v.OK() { // so it gets no copy of any chain
 		e.Open, e.Text = false, v.Detail
 	}
-	p := trialPass(in)
+	p := newDryRunPass(in)
 	var held, others chainGroups
 	examined := 0
 	in.View.ChainsOn(node, func(c *placement.Chain, _ *placement.Holder) bool {
-		p.group(&held, c, node)
+		p.addToGroup(&held, c, node)
 		examined++
 		return examined < sampleMax
 	})
 	examined = 0
 	in.View.Chains.Ascend("", func(_ placement.ChainID, c *placement.Chain) bool {
-		if withCopies(c) != nil && c.Holder(node) == nil && e.Open {
-			p.group(&others, c, node)
+		if unlessPooled(c) != nil && c.Holder(node) == nil && e.Open {
+			p.addToGroup(&others, c, node)
 			examined++
 		}
 		return examined < sampleMax && e.Open
@@ -69,21 +69,22 @@ func ExplainNode(in Input, node placement.NodeID) (e NodeExplanation, ok bool) {
 		slices.SortStableFunc(list, func(a, b ChainGroup) int { return cmp.Compare(b.Chains, a.Chains) })
 	}
 	if all := slices.Concat(e.Others, e.Held); e.Open && len(all) > 0 {
-		e.Text = cmp.Or(p.poorText(in.View.Chain(all[0].Example), node), p.fewOwnedText(n))
+		e.Text = cmp.Or(p.lowScoreText(in.View.Chain(all[0].Example), node), p.fewOwnedText(n))
 	}
 	return e, true
 }
 
-// poorText says why a node is worse for c than copies may stay on, or returns "".
-func (p *pass) poorText(c *placement.Chain, node placement.NodeID) string {
+// lowScoreText says why a node scores below the chain's floor, or returns "" if it does not.
+func (p *pass) lowScoreText(c *placement.Chain, node placement.NodeID) string {
 	score, floor := p.shownScore(c, node), p.view.Config.FloorFor(c.Spec)
 	if !p.belowFloor(c, score) {
 		return ""
 	}
-	return fmt.Sprintf("it scores %s for chain %s%s, and copies leave nodes below %v (score_floor)", rounded(score), c.ID, p.because(c, node), floor)
+	return fmt.Sprintf("it scores %s for chain %s%s, and copies leave nodes below %v (score_floor)", rounded(score),
+		c.ID, p.limitingText(c, node), floor)
 }
 
-// fewOwnedText names a hold that keeps n from taking over chains from a node that owns more, or returns "".
+// fewOwnedText says what keeps a node from taking over chains from nodes that own more, or returns "".
 func (p *pass) fewOwnedText(n *placement.Node) (text string) {
 	v, examined := p.view, 0
 	if !v.NodesOwn() {
@@ -92,8 +93,8 @@ func (p *pass) fewOwnedText(n *placement.Node) (text string) {
 	owned := v.OwnedOn(n.ID).Len()
 	v.ChainsOn(n.ID, func(c *placement.Chain, _ *placement.Holder) bool {
 		if o := v.Owner(c.ID); !o.Vacant() && v.OwnedOn(o.Node).Len() > owned+1 {
-			r := p.newRuling(proposal{kind: levelingOwners, chain: c, from: o.Node, to: n.ID})
-			r.hold, r.until = p.ownerHold(c, n, float64(owned*len(p.index.nodes.open))/float64(v.Owners.Len()))
+			r := p.newRuling(proposal{kind: balancingOwners, chain: c, from: o.Node, to: n.ID})
+			r.hold, r.retryAt = p.ownerHold(c, n, float64(owned*len(p.index.nodes.open))/float64(v.Owners.Len()))
 			if r.hold != relief.NotHeld {
 				text = r.holdText().text
 			}
@@ -112,17 +113,17 @@ type chainGroups struct {
 
 // groupKey is what the chains of a group have in common.
 type groupKey struct {
-	action  Action
-	cause   placement.Cause
-	gate    string
-	code    placement.Code
-	outlook outlook
-	away    bool // the owner does not answer
+	action    Action
+	cause     placement.Cause
+	gate      string
+	code      placement.Code
+	outlook   lossOutlook
+	ownerAway bool // the owner does not answer
 }
 
-// group adds c to the group with the same explanation for node.
-func (p *pass) group(groups *chainGroups, c *placement.Chain, node placement.NodeID) {
-	e := p.pair(c, node)
+// addToGroup adds c to the group with the same explanation for node.
+func (p *pass) addToGroup(groups *chainGroups, c *placement.Chain, node placement.NodeID) {
+	e := p.explainOnNode(c, node)
 	g := ChainGroup{Chains: 1, Action: e.Action, Cause: e.Cause, Example: c.ID, Text: e.Text}
 	if len(e.Candidates) > 0 {
 		g.Code = e.Candidates[0].Code
@@ -133,7 +134,7 @@ func (p *pass) group(groups *chainGroups, c *placement.Chain, node placement.Nod
 	key := groupKey{action: g.Action, cause: g.Cause, gate: g.Gate, code: g.Code}
 	if g.Code == "" && (g.Gate == GatePinned || g.Gate == GateDesired) { // these texts tell of unreachable nodes
 		key.outlook = p.outlook(c)
-		key.away = p.ownerAwayText(c) != ""
+		key.ownerAway = p.ownerAwayText(c) != ""
 	}
 	if i := slices.Index(groups.keys, key); i >= 0 {
 		groups.list[i].Chains++

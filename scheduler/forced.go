@@ -6,18 +6,18 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// forced opens the moves that operators have queued, in queue order. A move that cannot be
+// forcedStage opens the moves that operators have queued, in queue order. A move that cannot be
 // opened now stays queued until it expires.
-func (p *pass) forced() {
+func (p *pass) forcedStage() {
 	for i := range p.view.Forced {
 		f := &p.view.Forced[i]
-		if p.filled() {
+		if p.isPlanFull() {
 			return
 		}
 		c := p.view.Chain(f.Chain)
-		if c != nil && !p.touched[c.ID] && p.Now < f.Expires {
-			if p.examineForced(c, f); !p.touched[c.ID] {
-				p.wake(f.Expires)
+		if c != nil && !p.decided[c.ID] && p.Now < f.Expires {
+			if p.examineForced(c, f); !p.decided[c.ID] {
+				p.wakeAt(f.Expires)
 			}
 		}
 	}
@@ -26,10 +26,12 @@ func (p *pass) forced() {
 func (p *pass) examineForced(c *placement.Chain, f *placement.Forced) {
 	victim := c.Holder(f.From)
 	if f.From == "" {
-		victim = cmp.Or(p.worst(c, func(h *placement.Holder) bool { return settled(h) && p.view.MayIsolate(c, h.Node, f.To).OK() }), p.worst(c, settled))
+		victim = cmp.Or(p.worstHolder(c, func(h *placement.Holder) bool {
+			return isReady(h) && p.view.MayIsolate(c, h.Node, f.To).OK()
+		}), p.worstHolder(c, isReady))
 	}
-	ok := victim != nil && settled(victim)
-	if !p.gate(GateVictim, ok, func() gateText { return victimText(f.From, ok) }) {
+	ok := victim != nil && isReady(victim)
+	if !p.check(GateVictim, ok, func() checkText { return victimText(f.From, ok) }) {
 		return
 	}
 	p.openMove(c, moveRequest{
@@ -38,8 +40,8 @@ func (p *pass) examineForced(c *placement.Chain, f *placement.Forced) {
 	})
 }
 
-// settled reports whether a holder may be the victim of a move.
-func settled(h *placement.Holder) bool { return h.Phase == placement.Ready }
+// isReady reports whether a holder may be the victim of a move.
+func isReady(h *placement.Holder) bool { return h.Phase == placement.Ready }
 
 // moveRequest is a move that a stage wants to open.
 type moveRequest struct {
@@ -50,18 +52,21 @@ type moveRequest struct {
 	reason placement.Reason
 }
 
-// openMove opens a move if the rules for all moves allow it. Balance does not use it,
+// openMove opens a move if the rules for all moves allow it. The rebalancer does not use it,
 // because it compares scores first.
 func (p *pass) openMove(c *placement.Chain, o moveRequest) {
 	verdict := p.view.Budget(o.cause, o.victim.Node, "")
-	if !p.mayMove(c, o.victim.Node) || !p.gate(GateBudget, verdict.OK(), func() gateText { return budgetText(verdict) }) {
+	if !p.mayMove(c, o.victim.Node) ||
+		!p.check(GateBudget, verdict.OK(), func() checkText { return budgetText(verdict) }) {
 		return
 	}
-	w := targetQuery{cause: o.cause, from: o.victim.Node}
+	query := targetQuery{cause: o.cause, from: o.victim.Node}
 	to, score, ok := o.to, placement.NoScore, false
 	if to == "" {
-		to, score, ok = p.place(c, w, o.cause != placement.CauseForced)
-	} else if ok = p.gate(GateTarget, p.admit(c, w, to).OK(), func() gateText { return p.targetText(c, w) }); ok {
+		to, score, ok = p.place(c, query, o.cause != placement.CauseForced)
+	} else if ok = p.check(GateTarget, p.admit(c, query, to).OK(), func() checkText {
+		return p.targetText(c, query)
+	}); ok {
 		score = p.score(c, to)
 	} else {
 		p.wakeBackoffs(c)
@@ -78,16 +83,16 @@ func (p *pass) openMove(c *placement.Chain, o moveRequest) {
 
 // mayMove checks the conditions for any move of c.
 func (p *pass) mayMove(c *placement.Chain, victim placement.NodeID) bool {
-	return p.gate(GateMove, c.Rebalance() == nil, func() gateText { return p.moveText(c) }) &&
-		p.gate(GateSource, p.source(c, victim) != "", func() gateText { return sourceText(c, p.view.LiveCount(c)) }) &&
-		p.gate(GateCopies, !p.crowded(c), func() gateText { return p.copiesText(c) })
+	return p.check(GateMove, c.Rebalance() == nil, func() checkText { return p.moveText(c) }) &&
+		p.check(GateSource, p.source(c, victim) != "", func() checkText { return sourceText(c, p.view.LiveCount(c)) }) &&
+		p.check(GateCopies, !p.hasTooManyCopies(c), func() checkText { return p.copiesText(c) })
 }
 
-// worst returns the holder to give up first among those for which passes returns true, or
+// worstHolder returns the holder to give up first among those for which passes returns true, or
 // nil. The order is: copies that are not live, copies that must leave their node, those of
 // other nodes than the owner, the lowest score (unscored copies last), the scorer's
 // preference, the lowest id.
-func (p *pass) worst(c *placement.Chain, passes func(*placement.Holder) bool) *placement.Holder {
+func (p *pass) worstHolder(c *placement.Chain, passes func(*placement.Holder) bool) *placement.Holder {
 	var worst *placement.Holder
 	var least keepOrder
 	for i := range c.Holders {
@@ -96,7 +101,7 @@ func (p *pass) worst(c *placement.Chain, passes func(*placement.Holder) bool) *p
 			continue
 		}
 		s := p.keepOrder(c, h)
-		if worst == nil || s.below(least) || s == least && p.worse(c, h.Node, worst.Node) {
+		if worst == nil || s.below(least) || s == least && p.isWorse(c, h.Node, worst.Node) {
 			worst, least = h, s
 		}
 	}
@@ -117,7 +122,7 @@ func (p *pass) keepOrder(c *placement.Chain, h *placement.Holder) keepOrder {
 	}
 }
 
-// below reports whether a copy with s is given up before one with t.
+// below reports whether this copy should be given up before the other one.
 func (s keepOrder) below(t keepOrder) bool {
 	switch {
 	case s.live != t.live:

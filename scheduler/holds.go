@@ -2,54 +2,63 @@ package scheduler
 
 import "github.com/holdfast-cluster/holdfast/placement"
 
-// checkHolds checks what keeps a whole chain in place, whatever its scores. The first hold that applies is the
-// reason that people see.
+// checkHolds is the first group of [pass.rule]: the cooldown, and all else that keeps a whole chain in place
+// whatever its scores. The first check that fails is the reason that operators see.
 func (r *ruling) checkHolds() {
 	p, v, c := r.p, r.p.view, r.chain
-	r.check(GateRestoreGuard, allMoves&^levelingOwners, func() bool { return v.RestoreGuard == nil })
-	r.check(GateFreeze, allMoves&^levelingOwners, func() bool { return v.Freeze == nil })
+
+	// The cluster, the pool and the scorer allow rebalancing.
+	r.check(GateRestoreGuard, allMoves&^balancingOwners, func() bool { return v.RestoreGuard == nil })
+	r.check(GateFreeze, allMoves&^balancingOwners, func() bool { return v.Freeze == nil })
 	r.check(GatePool, copyMoves, func() bool { return p.pool.whyHeld(c) == "" })
-	r.check(GateScorer, allMoves, func() bool { return p.paused() == "" })
-	r.check(GatePinned, allMoves, r.unpinned)
-	r.check(GateUnreplicated, allMoves, r.replicatesAll)
+	r.check(GateScorer, allMoves, func() bool { return p.whyPaused() == "" })
+
+	// The chain is not exempt from rebalancing.
+	r.check(GatePinned, allMoves, r.isUnpinned)
+	r.check(GateUnreplicated, allMoves, r.isFullyReplicated)
+
+	// The chain has no open move, and no more urgent problem.
 	r.check(GateMove, copyMoves, func() bool { return len(c.Moves) == 0 })
 	r.check(GateDesired, copyMoves, func() bool { return c.BalanceBlocker(v.LiveCount(c), v.Missing(c)) == "" })
-	r.check(GateCopies, copyMoves, func() bool { return !p.crowded(c) })
+	r.check(GateCopies, copyMoves, func() bool { return !p.hasTooManyCopies(c) })
 	r.check(GateLeaving, copyMoves, r.noneMustLeave)
-	r.check(GateQuarantine, copyMoves, func() bool { return c.Quarantine == nil || r.reached(c.Quarantine.Until) })
-	r.check(GateCooldown, copyMoves, func() bool { return r.reached(v.CoolingUntil(c)) })
-	r.check(GateCooldown, handingOver|levelingOwners, func() bool {
-		return r.reached(v.Owner(c.ID).Since.Add(v.Config.OwnerCooldown))
+	r.check(GateQuarantine, copyMoves, func() bool { return c.Quarantine == nil || r.hasReached(c.Quarantine.Until) })
+
+	// The cooldown is over. Hand-overs have their own, owner_cooldown.
+	r.check(GateCooldown, copyMoves, func() bool { return r.hasReached(v.CoolingUntil(c)) })
+	r.check(GateCooldown, handingOver|balancingOwners, func() bool {
+		return r.hasReached(v.Owner(c.ID).Since.Add(v.Config.OwnerCooldown))
 	})
 }
 
-// held returns the gate of the first hold that keeps c from a kind of move, or "". Searches use it to choose their
-// candidates. It requests a pass for the time when that hold ends.
-func (p *pass) held(kind moveKind, c *placement.Chain) string {
+// whyHeld returns the first check of [ruling.checkHolds] that fails for the chain and this kind of move, or "".
+// Searches use it to choose their candidates. If the end of the hold is known, it requests a pass for that time.
+func (p *pass) whyHeld(kind moveKind, c *placement.Chain) string {
 	r := ruling{proposal: proposal{kind: kind, chain: c}, p: p}
 	r.checkHolds()
-	p.wake(r.until)
+	p.wakeAt(r.retryAt)
 	return r.failed
 }
 
-func (r *ruling) unpinned() bool {
-	return r.chain.Spec.Policy != placement.PolicyPinned && r.reached(r.chain.PinnedUntil)
+func (r *ruling) isUnpinned() bool {
+	return r.chain.Spec.Policy != placement.PolicyPinned && r.hasReached(r.chain.PinnedUntil)
 }
 
-// replicatesAll reports whether the chain would lose nothing with its primary.
-func (r *ruling) replicatesAll() bool {
-	if r.p.unreplicated(r.chain) == "" {
+// isFullyReplicated returns false for a database whose primary has data that is not replicated, which a change of
+// primary would lose.
+func (r *ruling) isFullyReplicated() bool {
+	if r.p.unreplicatedData(r.chain) == "" {
 		return true
 	}
-	r.askAgain()
+	r.retryNextTick()
 	return false
 }
 
-// askAgain ends the ruling after a tick, for an obstacle whose end is in no log entry. Only a leader does that,
-// because a forecast must come to rest.
-func (r *ruling) askAgain() {
+// retryNextTick requests a retry after one tick, for an obstacle that can end without a log entry to trigger a
+// pass. Only the leader, which sets Input.Renewed, polls like this. A forecast that polled would never finish.
+func (r *ruling) retryNextTick() {
 	if r.p.Renewed != nil {
-		r.until = r.p.Now.Add(r.p.Config.TickInterval)
+		r.retryAt = r.p.Now.Add(r.p.Config.TickInterval)
 	}
 }
 

@@ -10,26 +10,25 @@ import (
 // chainSet is a set of chains in id order.
 type chainSet = chainset.Set
 
-// workIndex has a queue of chains for each stage. In which queues a chain is depends on the
-// chain, on the nodes that hold it and, if it needs a target, on which nodes are open. It
-// never depends on time, load, budgets or configuration, so the queues stay correct for
-// chains that do not change.
+// workIndex has a queue of chains for each stage. A chain's queues depend on the chain, on its holders and, if it
+// needs a target, on which nodes accept copies. They never depend on time, load, budgets or configuration, so they
+// stay correct while the chain and the nodes do not change.
 type workIndex struct {
 	view   placement.View // the indexed state; its Nodes are the node index
 	nodes  *nodeIndex
-	refuse refuseFunc // of the scorer, nil = nothing is refused
+	refuse refuseFunc // the scorer's Traits.Refuse; nil = nothing is refused
 
-	ending     chainSet
-	refill     chainSet
-	awaited    chainSet                           // chains to repair for which a client waits; they are not in repair
-	repair     [repairKinds][liveMax + 1]chainSet // by kind and number of live copies
-	drain      chainSet
-	constraint chainSet
-	excess     chainSet
-	hopeless   chainSet // chains to repair, drain or constrain for which no node is open
-	requiring  int      // number of chains that need a target and have required expressions
-	ownFloors  int      // number of owned chains with a floor of their own
-	copiesOn   map[placement.NodeID]*copyIndex
+	moveOpen         chainSet                           // chains with an open move
+	refill           chainSet                           // chains whose evict-first move still needs its new copy
+	awaited          chainSet                           // repairs that a client waits for; not in the queues below
+	repair           [repairKinds][liveMax + 1]chainSet // by kind and number of live copies
+	drain            chainSet
+	constraint       chainSet
+	excess           chainSet
+	unplaceable      chainSet // chains that need a new copy, which no node can take
+	constrainedCount int      // chains for which needsSpecialNode is true
+	customFloorCount int      // number of owned chains with a floor of their own
+	copiesOn         map[placement.NodeID]*copyIndex
 
 	pendingChanges
 }
@@ -39,80 +38,80 @@ type workIndex struct {
 const liveMax = placement.DesiredMax
 
 func newWorkIndex(v *placement.View, r *nodeIndex) *workIndex {
-	a := &workIndex{nodes: r, copiesOn: map[placement.NodeID]*copyIndex{}, pendingChanges: newPendingChanges()}
-	a.show(v, r)
-	return a
+	x := &workIndex{nodes: r, copiesOn: map[placement.NodeID]*copyIndex{}, pendingChanges: newPendingChanges()}
+	x.setView(v, r)
+	return x
 }
 
-// show sets the indexed state and its nodes.
-func (a *workIndex) show(v *placement.View, r *nodeIndex) {
-	a.view, a.nodes = *v, r
-	a.view.Nodes = r
+// setView sets the indexed state and its nodes.
+func (x *workIndex) setView(v *placement.View, r *nodeIndex) {
+	x.view, x.nodes = *v, r
+	x.view.Nodes = r
 }
 
 // queues says in which queues a chain is.
 type queues struct {
-	ending, refill, repair, drain, constraint, excess, hopeless bool
-	balanced                                                    bool // only balance may move the chain
-	live                                                        int
-	kind                                                        repairKind
-	awaited                                                     bool // a client waits for the repair
+	moveOpen, refill, repair, drain, constraint, excess, unplaceable bool
+	balanceable                                                      bool // only the rebalancer may move the chain
+	live                                                             int
+	kind                                                             repairKind
+	awaited                                                          bool // a client waits for the repair
 }
 
 // queuesOf returns the queues of c. nodes are the nodes of its holders.
-func (a *workIndex) queuesOf(c *placement.Chain, nodes []*placement.Node) queues {
-	f := queues{ending: len(c.Moves) > 0, kind: a.kindOf(c)}
+func (x *workIndex) queuesOf(c *placement.Chain, nodes []*placement.Node) queues {
+	q := queues{moveOpen: len(c.Moves) > 0, kind: x.kindOf(c)}
 	for i, n := range nodes {
 		if placement.LiveOn(c, &c.Holders[i], n) {
-			f.live++
+			q.live++
 		}
 	}
-	missing := a.view.Missing(c)
-	lacks, room := missing > 0, c.HasRoom(f.live, a.view.PullingCount(c))
-	drain, constraint := a.leaving(c, nodes)
-	f.refill = lacks && refillMove(c) != nil
-	f.repair = lacks && !f.refill && room && c.HasSource(f.live)
-	if room && f.live > 0 && c.Rebalance() == nil {
-		f.drain, f.constraint = drain, constraint
+	missing := x.view.Missing(c)
+	lacks, room := missing > 0, c.HasRoom(q.live, x.view.PullingCount(c))
+	drain, constraint := x.mustMoveFrom(c, nodes)
+	q.refill = lacks && refillMove(c) != nil
+	q.repair = lacks && !q.refill && room && c.HasSource(q.live)
+	if room && q.live > 0 && c.Rebalance() == nil {
+		q.drain, q.constraint = drain, constraint
 	}
-	f.awaited = f.repair && c.AwaitsContent
-	if (f.repair || f.drain || f.constraint) && a.refuse == nil && !a.nodes.offers(c) {
-		f.hopeless, f.repair, f.awaited, f.drain, f.constraint = true, false, false, false, false
+	q.awaited = q.repair && c.AwaitsContent
+	if (q.repair || q.drain || q.constraint) && x.refuse == nil && !x.nodes.hasTargetFor(c) {
+		q.unplaceable, q.repair, q.awaited, q.drain, q.constraint = true, false, false, false, false
 	}
-	f.excess = !f.ending && surplus(c, f.live)
-	f.balanced = c.BalanceBlocker(f.live, missing) == placement.Accepted && room && !drain && !constraint
-	return f
+	q.excess = !q.moveOpen && hasSurplus(c, q.live)
+	q.balanceable = c.BalanceBlocker(q.live, missing) == placement.Accepted && room && !drain && !constraint
+	return q
 }
 
-// update adds c to its queues (sign 1), or removes it (-1). For that, c and its nodes must be as they were when it
-// was added.
-func (a *workIndex) update(c *placement.Chain, sign int) {
-	var buffer [nodesUsual]*placement.Node
-	nodes := nodesOf(a.nodes, c, buffer[:0])
-	f := a.queuesOf(c, nodes)
-	for _, s := range a.sets(f) {
-		include(s, c.ID, sign)
+// update adds a chain to its queues (sign 1), or removes it (-1). For a removal, the chain and its nodes must be as
+// they were when it was added.
+func (x *workIndex) update(c *placement.Chain, sign int) {
+	var buffer [nodeBufferSize]*placement.Node
+	nodes := nodesOf(x.nodes, c, buffer[:0])
+	q := x.queuesOf(c, nodes)
+	for _, s := range x.sets(q) {
+		updateSet(s, c.ID, sign)
 	}
-	if f.requiring(c) {
-		a.requiring += sign
+	if q.needsSpecialNode(c) {
+		x.constrainedCount += sign
 	}
 	if c.Spec.Owned && c.Spec.Floor != nil {
-		a.ownFloors += sign
+		x.customFloorCount += sign
 	}
-	if f.balanced {
-		a.indexCopies(c, nodes, sign > 0)
+	if q.balanceable {
+		x.indexCopies(c, nodes, sign > 0)
 	}
-	a.add(&a.view, c, int64(sign))
+	x.add(&x.view, c, int64(sign))
 }
 
-// requiring reports whether the chain needs a target and has required expressions or acks.
-func (f *queues) requiring(c *placement.Chain) bool {
-	return (len(c.Spec.Require) > 0 || c.Spec.Acks != nil) && (f.hopeless || f.repair || f.drain || f.constraint)
+// needsSpecialNode reports whether the chain needs a target, and has constraints or is a database.
+func (q *queues) needsSpecialNode(c *placement.Chain) bool {
+	return (len(c.Spec.Require) > 0 || c.Spec.Acks != nil) && (q.unplaceable || q.repair || q.drain || q.constraint)
 }
 
-// sets returns the sets that belong to f.
-func (a *workIndex) sets(f queues) []*chainSet {
-	if f == (queues{balanced: f.balanced, live: f.live, kind: f.kind}) {
+// sets returns the chain sets of the given queues.
+func (x *workIndex) sets(q queues) []*chainSet {
+	if q == (queues{balanceable: q.balanceable, live: q.live, kind: q.kind}) {
 		return nil // the case of nearly every chain
 	}
 	var list []*chainSet
@@ -120,14 +119,14 @@ func (a *workIndex) sets(f queues) []*chainSet {
 		in  bool
 		set *chainSet
 	}{
-		{f.ending, &a.ending},
-		{f.refill, &a.refill},
-		{f.awaited, &a.awaited},
-		{f.repair && !f.awaited, &a.repair[f.kind][min(f.live, liveMax)]},
-		{f.drain, &a.drain},
-		{f.constraint, &a.constraint},
-		{f.excess, &a.excess},
-		{f.hopeless, &a.hopeless},
+		{q.moveOpen, &x.moveOpen},
+		{q.refill, &x.refill},
+		{q.awaited, &x.awaited},
+		{q.repair && !q.awaited, &x.repair[q.kind][min(q.live, liveMax)]},
+		{q.drain, &x.drain},
+		{q.constraint, &x.constraint},
+		{q.excess, &x.excess},
+		{q.unplaceable, &x.unplaceable},
 	} {
 		if x.in {
 			list = append(list, x.set)
@@ -146,31 +145,31 @@ const (
 	repairKinds
 )
 
-func (a *workIndex) kindOf(c *placement.Chain) repairKind {
+func (x *workIndex) kindOf(c *placement.Chain) repairKind {
 	switch {
-	case a.view.IsSmall(c):
+	case x.view.IsSmall(c):
 		return repairSmall
-	case c.Content == nil && a.nodes.emptyReady:
+	case c.Content == nil && x.nodes.emptyReady:
 		return repairEmpty
 	}
 	return repairLarge
 }
 
 // repairCount returns the number of chains in the repair queues of a kind.
-func (a *workIndex) repairCount(kind repairKind) int {
+func (x *workIndex) repairCount(kind repairKind) int {
 	n := 0
-	for i := range a.repair[kind] {
-		n += a.repair[kind][i].Len()
+	for i := range x.repair[kind] {
+		n += x.repair[kind][i].Len()
 	}
 	return n
 }
 
-// seekingTarget returns the chains whose queues depend on which nodes are open.
-func (a *workIndex) seekingTarget() []placement.ChainID {
-	sets := []*chainSet{&a.hopeless, &a.awaited, &a.drain, &a.constraint}
-	for kind := range a.repair {
-		for i := range a.repair[kind] {
-			sets = append(sets, &a.repair[kind][i])
+// chainsNeedingTarget returns the chains whose queues depend on which nodes are open.
+func (x *workIndex) chainsNeedingTarget() []placement.ChainID {
+	sets := []*chainSet{&x.unplaceable, &x.awaited, &x.drain, &x.constraint}
+	for kind := range x.repair {
+		for i := range x.repair[kind] {
+			sets = append(sets, &x.repair[kind][i])
 		}
 	}
 	var list []placement.ChainID
@@ -185,21 +184,21 @@ func (a *workIndex) seekingTarget() []placement.ChainID {
 
 // mustMove reports whether a copy of c should leave its node because the node is draining
 // (drain), or because it may not hold the chain (constraint).
-func (a *workIndex) mustMove(c *placement.Chain) (drain, constraint bool) {
-	return a.leaving(c, nodesOf(a.nodes, c, nil))
+func (x *workIndex) mustMove(c *placement.Chain) (drain, constraint bool) {
+	return x.mustMoveFrom(c, nodesOf(x.nodes, c, nil))
 }
 
-// leaving is mustMove for a caller that has the nodes of the holders.
-func (a *workIndex) leaving(c *placement.Chain, nodes []*placement.Node) (drain, constraint bool) {
+// mustMoveFrom is mustMove for a caller that has the nodes of the holders.
+func (x *workIndex) mustMoveFrom(c *placement.Chain, nodes []*placement.Node) (drain, constraint bool) {
 	for i, n := range nodes {
 		h := &c.Holders[i]
 		switch {
 		case h.Phase != placement.Ready || h.Lost:
 		case n.Draining():
 			drain = true
-		case n != nil && a.nodes.admitsAll(c) && a.refuse == nil: // it may hold the chain
+		case n != nil && x.nodes.admitsAll(c) && x.refuse == nil: // it may hold the chain
 		default:
-			_, ok := mayHold(&a.view, a.refuse, c, h.Node)
+			_, ok := mayHold(&x.view, x.refuse, c, h.Node)
 			constraint = constraint || !ok
 		}
 	}
@@ -216,11 +215,11 @@ func mayHold(v *placement.View, refuse refuseFunc, c *placement.Chain, node plac
 	return reason, reason == ""
 }
 
-// surplus reports whether c has more live copies than desired, or a lost copy that has been
+// hasSurplus reports whether c has more live copies than desired, or a lost copy that has been
 // replaced.
-func surplus(c *placement.Chain, live int) bool {
-	return live > c.Spec.Desired || live == c.Spec.Desired && slices.ContainsFunc(c.Holders, replaced)
+func hasSurplus(c *placement.Chain, live int) bool {
+	return live > c.Spec.Desired || live == c.Spec.Desired && slices.ContainsFunc(c.Holders, isReplaceable)
 }
 
-// replaced reports whether a holder is dropped once enough other copies are live.
-func replaced(h placement.Holder) bool { return h.Lost && h.Phase != placement.Dropping }
+// isReplaceable reports whether a copy is lost, and should be dropped once enough other copies are live.
+func isReplaceable(h placement.Holder) bool { return h.Lost && h.Phase != placement.Dropping }

@@ -34,15 +34,16 @@ func ChangedLoads(v *placement.View, measured map[placement.ChainID]int64) []pla
 	})
 }
 
-// averaged reports whether copies follow the slow averages of measured loads.
-func (in *Input) averaged() bool {
+// usesAverages reports whether copies are placed by the long-term averages of measured loads, instead of the latest
+// values.
+func (in *Input) usesAverages() bool {
 	return in.Scorer != nil && in.Scorer.Traits().Averages &&
 		in.View.Averages.Chains != nil && in.Config.LoadHalfLife != placement.NoAverage
 }
 
-// weighed returns the state with the loads that copies follow.
-func (in *Input) weighed() *placement.View {
-	if !in.averaged() {
+// placementView returns the state with the loads by which copies are placed: the averages, or the latest values.
+func (in *Input) placementView() *placement.View {
+	if !in.usesAverages() {
 		return in.View
 	}
 	v := *in.View
@@ -50,10 +51,10 @@ func (in *Input) weighed() *placement.View {
 	return &v
 }
 
-// averageText says that a node with a copy of c has a load which its slow average does not show yet, and what
-// would change that. ok is false if there is no such node.
+// averageText explains that a holder's load has risen, but its long-term average does not show that yet. ok is
+// false if the chain has no such holder.
 func (p *pass) averageText(c *placement.Chain) (text, change string, ok bool) {
-	if !p.averaged() {
+	if !p.usesAverages() {
 		return "", "", false
 	}
 	for _, h := range c.Holders {
@@ -63,7 +64,7 @@ func (p *pass) averageText(c *placement.Chain) (text, change string, ok bool) {
 			text = fmt.Sprintf(
 				"node %s has a measured load of %g, but copies follow its slow average of %g (load_half_life %s)",
 				h.Node, float64(latest.Load)/1000, float64(average.Load)/1000,
-				brief(p.view.Config.LoadHalfLife.Duration()))
+				briefDuration(p.view.Config.LoadHalfLife.Duration()))
 			return text, "that load lasts", true
 		}
 	}

@@ -28,31 +28,32 @@ func (p *pass) nextLoss(c *placement.Chain) (node placement.NodeID, due placemen
 	return node, due
 }
 
-// lossText says whether the copy of c on node is replaced once it counts as lost at due, and if not, why.
-func (p *pass) lossText(c *placement.Chain, node placement.NodeID, due placement.Time) gateText {
-	left := p.span(due)
+// lossText says whether an unreachable node's copy will be replaced once it counts as lost, and if not, why. due is
+// the time of that loss.
+func (p *pass) lossText(c *placement.Chain, node placement.NodeID, due placement.Time) checkText {
+	left := p.timeUntil(due)
 	state, condition := "does not answer", "that lasts for another "+left
 	if p.view.Node(node).Absent() {
 		state, condition = "is in maintenance", "it is away for another "+left
 	}
-	w := gateText{
+	desc := checkText{
 		text:   fmt.Sprintf("node %s %s, and its copy counts as lost if %s", node, state, condition),
 		change: fmt.Sprintf("node %s is back, or %s have passed", node, left),
 	}
 	if p.view.Missing(c) != 0 { // a missing copy gets the next free node, and a surplus copy is not replaced
-		return w
+		return desc
 	}
 	obstacle, found := p.repairObstacle(c, node, due)
 	if !found {
-		w.text = fmt.Sprintf("node %s %s, and its copy is replaced if %s", node, state, condition)
-		return w
+		desc.text = fmt.Sprintf("node %s %s, and its copy is replaced if %s", node, state, condition)
+		return desc
 	}
-	w.text += ", but cannot be replaced then: " + obstacle.text
-	w.change = obstacle.change
+	desc.text += ", but cannot be replaced then: " + obstacle.text
+	desc.change = obstacle.change
 	if c.HasSource(p.view.LiveCount(c)) { // else the obstacle names the nodes that must be back
-		w.change = fmt.Sprintf("node %s is back, or %s", node, obstacle.change)
+		desc.change = fmt.Sprintf("node %s is back, or %s", node, obstacle.change)
 	}
-	return w
+	return desc
 }
 
 // ownerAwayText returns a clause that says when an unreachable owner of c loses the chain, or "". Without it, the
@@ -66,27 +67,28 @@ func (p *pass) ownerAwayText(c *placement.Chain) string {
 		return ""
 	}
 	return fmt.Sprintf("; node %s ceases to be the owner if it does not renew its lease of %s",
-		o.Node, brief(p.view.LeaseMax))
+		o.Node, briefDuration(p.view.LeaseMax))
 }
 
-// outlook is what [pass.lossText] says about a chain, without nodes and times.
-type outlook int
+// lossOutlook classifies what will happen to a chain's unreachable copy. It groups chains with a similar
+// [pass.lossText].
+type lossOutlook int
 
 const (
-	allReachable outlook = iota
-	lossOpen             // whether the copy is replaced depends on another copy
+	allReachable  lossOutlook = iota
+	lossUndecided             // whether the copy is replaced depends on another copy
 	lossReplaced
 	lossRemains
 )
 
 // outlook returns what will become of the copy of c that is the next to count as lost.
-func (p *pass) outlook(c *placement.Chain) outlook {
+func (p *pass) outlook(c *placement.Chain) lossOutlook {
 	node, due := p.nextLoss(c)
 	switch {
 	case node == "":
 		return allReachable
 	case p.view.Missing(c) != 0:
-		return lossOpen
+		return lossUndecided
 	}
 	if _, found := p.repairObstacle(c, node, due); found {
 		return lossRemains
@@ -94,9 +96,10 @@ func (p *pass) outlook(c *placement.Chain) outlook {
 	return lossReplaced
 }
 
-// repairObstacle returns what would stop [pass.examineRepair] at due, if the copy of c on node is lost by then and
-// nothing else has changed. Budgets do not count, because the moves that use them end by themselves.
-func (p *pass) repairObstacle(c *placement.Chain, node placement.NodeID, due placement.Time) (_ gateText, found bool) {
+// repairObstacle predicts what would stop [pass.examineRepair] from replacing the chain's copy on node. It assumes
+// that the copy is lost at the given time, and that nothing else changes. Budgets do not count, because the moves
+// that use them end by themselves.
+func (p *pass) repairObstacle(c *placement.Chain, node placement.NodeID, due placement.Time) (_ checkText, found bool) {
 	c = c.Clone()
 	c.Holder(node).Lost = true
 
@@ -108,15 +111,15 @@ func (p *pass) repairObstacle(c *placement.Chain, node placement.NodeID, due pla
 	then.trace = nil // every node counts, also in an explanation for one node
 
 	live := view.LiveCount(c)
-	w := targetQuery{cause: placement.CauseRepair, booked: true}
-	_, hasTarget := then.leastLoaded(c, w)
+	query := targetQuery{cause: placement.CauseRepair, budgeted: true}
+	_, hasTarget := then.leastLoaded(c, query)
 	switch {
 	case !c.HasSource(live):
 		return sourceText(c, live), true
 	case !hasTarget:
-		none := then.targetText(c, w)
-		w.later = true
-		if _, onlyFull := then.leastLoaded(c, w); onlyFull && p.ranker != nil && view.Config.BalanceMovesMax > 0 {
+		none := then.targetText(c, query)
+		query.ignoreRoom = true
+		if _, onlyFull := then.leastLoaded(c, query); onlyFull && p.goals != nil && view.Config.BalanceMovesMax > 0 {
 			none.text += "; the scheduler makes room if it can move other copies away"
 		}
 		return none, true
@@ -125,5 +128,5 @@ func (p *pass) repairObstacle(c *placement.Chain, node placement.NodeID, due pla
 	case c.Quarantined(view.Now):
 		return p.quarantineText(c), true
 	}
-	return gateText{}, false
+	return checkText{}, false
 }

@@ -10,39 +10,41 @@ import (
 // nodeIndex is a table of a view's nodes with constant-time lookup, because planning looks
 // up several nodes per chain.
 type nodeIndex struct {
-	ids    []placement.NodeID // sorted
-	nodes  []*placement.Node  // in the same order
-	at     map[placement.NodeID]int
-	open   []placement.NodeID // nodes that may get copies, not considering capacity, budgets and requirements
-	owners []placement.NodeID // those of open that can own chains
+	ids     []placement.NodeID // sorted
+	nodes   []*placement.Node  // in the same order
+	indexOf map[placement.NodeID]int
+	open    []placement.NodeID // nodes that may get copies, not considering capacity, budgets and requirements
+	owners  []placement.NodeID // the open nodes that can own chains
 
 	zones     []int // by node: a number for its zone
 	zoneCount int
 
-	emptyReady bool // some node needs no task for an empty copy
-	adapters   bool // some node has an adapter
+	emptyReady  bool // some node needs no task for an empty copy
+	hasAdapters bool // some node has an adapter
 
-	suits map[demands][]placement.NodeID // open nodes
+	suitableCache map[requirements][]placement.NodeID // the results of suitableNodes
 }
 
-// demands is what a chain requires of its nodes.
-type demands struct {
+// requirements is what a chain requires of its nodes.
+type requirements struct {
 	require string // expressions, joined by newlines
 	adapter bool
 }
 
 func indexNodes(v *placement.View) *nodeIndex {
-	r := &nodeIndex{at: make(map[placement.NodeID]int, v.Nodes.Len()), suits: map[demands][]placement.NodeID{}}
+	r := &nodeIndex{
+		indexOf: make(map[placement.NodeID]int, v.Nodes.Len()), suitableCache: map[requirements][]placement.NodeID{},
+	}
 	zones := map[string]int{}
 	v.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
 		if _, known := zones[n.Zone]; !known {
 			zones[n.Zone], r.zoneCount = r.zoneCount, r.zoneCount+1
 		}
 		r.zones = append(r.zones, zones[n.Zone])
-		r.at[id] = len(r.ids)
+		r.indexOf[id] = len(r.ids)
 		r.ids, r.nodes = append(r.ids, id), append(r.nodes, n)
 		r.emptyReady = r.emptyReady || n.EmptyReady()
-		r.adapters = r.adapters || n.HasAdapter()
+		r.hasAdapters = r.hasAdapters || n.HasAdapter()
 		if n.Open() {
 			r.open = append(r.open, id)
 			if n.CanOwn() {
@@ -55,7 +57,7 @@ func indexNodes(v *placement.View) *nodeIndex {
 }
 
 func (r *nodeIndex) Get(id placement.NodeID) (*placement.Node, bool) {
-	if i, ok := r.at[id]; ok {
+	if i, ok := r.indexOf[id]; ok {
 		return r.nodes[i], true
 	}
 	return nil, false
@@ -74,30 +76,30 @@ func (r *nodeIndex) Ascend(pivot placement.NodeID, visit func(placement.NodeID, 
 
 // admitsAll reports whether every node satisfies the requirements of c, without looking at any.
 func (r *nodeIndex) admitsAll(c *placement.Chain) bool {
-	return len(c.Spec.Require) == 0 && c.Spec.Acks == nil && !r.adapters
+	return len(c.Spec.Require) == 0 && c.Spec.Acks == nil && !r.hasAdapters
 }
 
-// suitable returns the open nodes that satisfy the requirements of c.
-func (r *nodeIndex) suitable(c *placement.Chain) []placement.NodeID {
+// suitableNodes returns the open nodes that satisfy the requirements of c.
+func (r *nodeIndex) suitableNodes(c *placement.Chain) []placement.NodeID {
 	if r.admitsAll(c) {
 		return r.open
 	}
-	key := demands{strings.Join(c.Spec.Require, "\n"), c.Spec.Acks != nil}
-	list, known := r.suits[key]
+	key := requirements{strings.Join(c.Spec.Require, "\n"), c.Spec.Acks != nil}
+	list, known := r.suitableCache[key]
 	if !known {
 		list = slices.DeleteFunc(slices.Clone(r.open), func(id placement.NodeID) bool {
 			n, _ := r.Get(id)
 			return !n.Suits(c.Spec) || slices.ContainsFunc(c.Spec.Require, func(expr string) bool { return !n.Matches(expr) })
 		})
-		r.suits[key] = list
+		r.suitableCache[key] = list
 	}
 	return list
 }
 
-// offers reports whether any node could get another copy of c, not considering capacity,
+// hasTargetFor reports whether any node could get another copy of c, not considering capacity,
 // budgets and backoffs. If none could, only a change of the nodes helps.
-func (r *nodeIndex) offers(c *placement.Chain) bool {
-	list := r.suitable(c)
+func (r *nodeIndex) hasTargetFor(c *placement.Chain) bool {
+	list := r.suitableNodes(c)
 	if len(list) > len(c.Holders) {
 		return true
 	}
@@ -116,12 +118,12 @@ type byNode[T any] struct {
 	list []T
 }
 
-// copyByNode returns the values of a table, which may be nil, for the nodes.
+// copyByNode copies a table, which may be nil, into a byNode for the given nodes.
 func copyByNode[T any](nodes *nodeIndex, t placement.Table[placement.NodeID, T]) byNode[T] {
 	u := byNode[T]{nodes, make([]T, nodes.Len())}
 	if t != nil {
 		t.Ascend("", func(id placement.NodeID, x T) bool {
-			if i, known := nodes.at[id]; known {
+			if i, known := nodes.indexOf[id]; known {
 				u.list[i] = x
 			}
 			return true
@@ -131,12 +133,14 @@ func copyByNode[T any](nodes *nodeIndex, t placement.Table[placement.NodeID, T])
 }
 
 func (u byNode[T]) Get(id placement.NodeID) (x T, ok bool) {
-	if i, ok := u.at[id]; ok {
+	if i, ok := u.indexOf[id]; ok {
 		return u.list[i], true
 	}
 	return x, false
 }
 
 func (u byNode[T]) Ascend(pivot placement.NodeID, visit func(placement.NodeID, T) bool) {
-	u.nodeIndex.Ascend(pivot, func(id placement.NodeID, _ *placement.Node) bool { return visit(id, u.list[u.at[id]]) })
+	u.nodeIndex.Ascend(pivot, func(id placement.NodeID, _ *placement.Node) bool {
+		return visit(id, u.list[u.indexOf[id]])
+	})
 }

@@ -10,10 +10,10 @@ import (
 
 // The functions of this file say in words why nodes suit a chain or not.
 
-// because returns what lowers the score of a node for c most, in parentheses, or "".
-func (p *pass) because(c *placement.Chain, node placement.NodeID) string {
+// limitingText returns what lowers the score of a node for c most, in parentheses, or "".
+func (p *pass) limitingText(c *placement.Chain, node placement.NodeID) string {
 	s := p.rate(c, node)
-	return inParentheses(axisText(axisNamed(s.Axes, s.Limiting)))
+	return inParentheses(componentText(componentNamed(s.Axes, s.Limiting)))
 }
 
 // inParentheses returns words in the form in which they follow others, or "" if there are none.
@@ -24,20 +24,20 @@ func inParentheses(words string) string {
 	return " (" + words + ")"
 }
 
-// axisNamed returns the axis with that name. If there is none, the result has only the name.
-func axisNamed(axes []Axis, name string) Axis {
-	if i := slices.IndexFunc(axes, func(a Axis) bool { return a.Name == name }); i >= 0 {
-		return axes[i]
+// componentNamed returns the score component with the given name. If there is none, the result has only the name.
+func componentNamed(components []Axis, name string) Axis {
+	if i := slices.IndexFunc(components, func(a Axis) bool { return a.Name == name }); i >= 0 {
+		return components[i]
 	}
 	return Axis{Name: name}
 }
 
-// axisText returns the name of an axis with its input.
-func axisText(a Axis) string {
+// componentText formats a score component: its name, and what it was computed from.
+func componentText(a Axis) string {
 	switch {
 	case a.Input == "":
 		return a.Name
-	case a.Name == "pushed": // its input says so
+	case a.Name == "pushed": // the input already says "pushed"
 		return a.Input
 	}
 	return a.Name + ": " + a.Input
@@ -47,26 +47,28 @@ func axisText(a Axis) string {
 const reasonsMax = 4
 
 // targetText describes why nodes are refused as targets. Equal reasons are counted.
-func (p *pass) targetText(c *placement.Chain, w targetQuery) gateText {
-	list := gateText{value: "no node", limit: "1 eligible node", change: "one of these nodes can take a copy, or there is another node"}
+func (p *pass) targetText(c *placement.Chain, query targetQuery) checkText {
+	list := checkText{
+		value: "no node", limit: "1 eligible node", change: "one of these nodes can take a copy, or there is another node",
+	}
 	type group struct {
 		why   string
 		nodes []placement.NodeID
 	}
 	var groups []group
 	p.view.Nodes.Ascend("", func(id placement.NodeID, _ *placement.Node) bool {
-		v := p.admit(c, w, id)
+		v := p.admit(c, query, id)
 		if p.ignores(c, id) || v.Code == placement.AlreadyHolder {
 			return true
 		}
-		if v.OK() && w.cause != placement.CauseBalance && p.spares(c, w, id) {
+		if v.OK() && query.cause != placement.CauseBalance && p.isAvoidableLastResort(c, query, id) {
 			v = placement.Refuse(placement.IneligibleTarget, "keeps an unsaved copy, and another node is suitable")
 		}
 		if v.OK() {
 			list.text, list.value = fmt.Sprintf("node %s can take the copy", id), "node "+string(id)
 			return false
 		}
-		why := p.refused(c, w.from, id, v)
+		why := p.refusalText(c, query.from, id, v)
 		if i := slices.IndexFunc(groups, func(g group) bool { return g.why == why }); i >= 0 {
 			groups[i].nodes = append(groups[i].nodes, id)
 		} else {
@@ -95,9 +97,9 @@ func (p *pass) targetText(c *placement.Chain, w targetQuery) gateText {
 	return list
 }
 
-// refused returns why node gets no copy of c, without the name of the node. v is the
-// refusal; its text may have numbers that only programs read.
-func (p *pass) refused(c *placement.Chain, from, node placement.NodeID, v placement.Verdict) string {
+// refusalText rewords a verdict for operators: why the node gets no copy of the chain. The result is meant to
+// follow the node's name.
+func (p *pass) refusalText(c *placement.Chain, from, node placement.NodeID, v placement.Verdict) string {
 	i := slices.IndexFunc(c.Backoffs, func(b placement.Backoff) bool { return b.Node == node && p.Now < b.Until })
 	switch n, u := p.view.Node(node), p.view.Usage(node); {
 	case v.Code == placement.OverCapacity && n.CapacityBytes > 0 && u.UsedBytes+u.ReservedBytes+p.view.SizeOf(c) > n.CapacityBytes:
@@ -111,12 +113,13 @@ func (p *pass) refused(c *placement.Chain, from, node placement.NodeID, v placem
 		}
 		return strings.TrimPrefix(v.Detail, fmt.Sprintf("node %s ", node))
 	case i >= 0 && c.Backoffs[i].Failures > 0:
-		return fmt.Sprintf("failed to copy the chain, and is tried again in %s", p.span(c.Backoffs[i].Until))
+		return fmt.Sprintf("failed to copy the chain, and is tried again in %s", p.timeUntil(c.Backoffs[i].Until))
 	case i >= 0:
-		return fmt.Sprintf("gave up a copy of the chain, and is tried again in %s", p.span(c.Backoffs[i].Until))
+		return fmt.Sprintf("gave up a copy of the chain, and is tried again in %s", p.timeUntil(c.Backoffs[i].Until))
 	}
-	return fmt.Sprintf("had this copy before, and balance does not bring it back for another %s", p.span(p.view.ReturnsUntil(c, from, node)))
+	return fmt.Sprintf("had this copy before, and balance does not bring it back for another %s",
+		p.timeUntil(p.view.ReturnsUntil(c, from, node)))
 }
 
-// percent returns the share of x in all, rounded up.
+// percent returns 100*x/all, rounded up.
 func percent(x, all int64) int64 { return int64(100*float64(x)/float64(all) + 0.999) }

@@ -9,8 +9,8 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// ownedOn returns how much a node owns: the number of chains or, once loads are measured, the
-// weight of all that it does.
+// ownedOn returns the load by which owners are compared: the number of chains that a node owns or, once loads are
+// measured, the weight of all its copies.
 func ownedOn(v *placement.View, node placement.NodeID) int {
 	if v.Loads.Chains == nil {
 		return v.OwnedOn(node).Len()
@@ -63,21 +63,21 @@ func (s nodeSizes) relative(n *placement.Node, owned int) int {
 	return int(min(100*float64(owned)/s.of(n.ID), math.MaxInt/2))
 }
 
-// ownerLevels finds hand-overs that level loads, either of measured chains or of the others. They
-// copy nothing, so they come before moves of copies.
-type ownerLevels struct {
-	rules    *pass // knows what holds a chain back
-	view     *placement.View
-	counted  bool                         // no load is measured, so each chain weighs 1 on its owner
-	declared bool                         // hand over the chains whose load is not measured
-	unequal  bool                         // scores or load capacities may keep a node from owning its share
-	open     []placement.NodeID           // the nodes that may get chains
-	weight   map[placement.NodeID]float64 // of these
-	size     map[placement.NodeID]float64
-	mean     float64 // weight per size
-	lag      lagFunc // nil = no member lags
+// ownerBalancer finds hand-overs that even out the load, either of measured chains or of unmeasured ones.
+// Hand-overs copy no data, so they come before moves of copies.
+type ownerBalancer struct {
+	rules      *pass // knows what holds a chain back
+	view       *placement.View
+	byCount    bool                         // no load is measured, so each chain weighs 1 on its owner
+	unmeasured bool                         // hand over the chains whose load is not measured
+	unequal    bool                         // scores or load capacities may keep a node from owning its share
+	open       []placement.NodeID           // the nodes that may get chains
+	weight     map[placement.NodeID]float64 // the load of each open node
+	size       map[placement.NodeID]float64
+	mean       float64 // weight per size
+	lag        lagFunc // nil = no replica lags
 
-	helped map[placement.NodeID]bool // the results of helps
+	helpsCache map[placement.NodeID]bool // the results of helps
 }
 
 // Chains are handed over when the load of a node exceeds the least by ownerLoadBand, relative
@@ -86,26 +86,26 @@ type ownerLevels struct {
 // and owners are more even than the copies need.
 const ownerLoadBand = 0.07
 
-// newOwnerLevels returns the levels of a view in which nodes have that weight. A node with a
-// negative one does not take part.
-func newOwnerLevels(rules *pass, weight func(placement.NodeID) int64) *ownerLevels {
+// newOwnerBalancer returns a balancer for nodes with the given loads. A node for which weight is negative does not
+// take part.
+func newOwnerBalancer(rules *pass, weight func(placement.NodeID) int64) *ownerBalancer {
 	v := rules.view
-	l := &ownerLevels{rules: rules, view: v, weight: map[NodeID]float64{}, helped: map[NodeID]bool{}}
+	l := &ownerBalancer{rules: rules, view: v, weight: map[NodeID]float64{}, helpsCache: map[NodeID]bool{}}
 	l.size = map[NodeID]float64{}
-	l.counted = v.Loads.Chains == nil
+	l.byCount = v.Loads.Chains == nil
 	v.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
-		takes := n.Open() || (l.counted && n.Eligibility == placement.Eligible)
+		takes := n.Open() || (l.byCount && n.Eligibility == placement.Eligible)
 		if n.CanOwn() && takes && !n.Leaving() && !n.Impaired() && weight(id) >= 0 {
 			l.open = append(l.open, id)
 			l.weight[id] = float64(weight(id))
 		}
 		return true
 	})
-	if l.counted {
+	if l.byCount {
 		l.shareCounts()
 		return l
 	}
-	size := sizes(v, l.open)
+	size := relativeCapacities(v, l.open)
 	for _, id := range l.open {
 		l.size[id] = size(id)
 		l.mean += l.load(id) / float64(len(l.open))
@@ -114,14 +114,14 @@ func newOwnerLevels(rules *pass, weight func(placement.NodeID) int64) *ownerLeve
 }
 
 // shareCounts sets the sizes and the mean for counted chains, which nodes share by load capacity and node weight.
-func (l *ownerLevels) shareCounts() {
+func (l *ownerBalancer) shareCounts() {
 	capacity := ownerSizes(l.view)
 	l.unequal = len(capacity) > 0 || l.view.OwnerScore != nil
 	var chains, size float64
 	for _, id := range l.open {
 		n := l.view.Node(id)
 		l.size[id] = capacity.of(id) * n.Weight.Float()
-		if !l.shunned(n) {
+		if !l.isUnfitToOwn(n) {
 			chains += l.weight[id]
 			size += l.size[id]
 		}
@@ -134,21 +134,21 @@ func (l *ownerLevels) shareCounts() {
 }
 
 // load returns the weight of a node for its size.
-func (l *ownerLevels) load(node NodeID) float64 { return l.loadWith(node, 0) }
+func (l *ownerBalancer) load(node NodeID) float64 { return l.loadWith(node, 0) }
 
-func (l *ownerLevels) loadWith(node NodeID, more float64) float64 {
+func (l *ownerBalancer) loadWith(node NodeID, more float64) float64 {
 	return (l.weight[node] + more) / max(l.size[node], 1e-6)
 }
 
 // share returns how many counted chains a node should own, and by how much it may exceed that: a tenth, but at least
 // one chain. The band is wider than ownerLoadBand, because a count only estimates the load.
-func (l *ownerLevels) share(node NodeID) (share, band float64) {
+func (l *ownerBalancer) share(node NodeID) (share, band float64) {
 	share = l.mean * l.size[node]
 	return share, max(share/10, 1)
 }
 
-// sizes returns the capacities by which loads are compared, see [LoadCapacities].
-func sizes(v *placement.View, open []placement.NodeID) func(placement.NodeID) float64 {
+// relativeCapacities returns the capacities by which loads are compared, see [LoadCapacities].
+func relativeCapacities(v *placement.View, open []placement.NodeID) func(placement.NodeID) float64 {
 	nodes := make([]*placement.Node, len(open))
 	for i, id := range open {
 		nodes[i] = v.Node(id)
@@ -164,24 +164,24 @@ func sizes(v *placement.View, open []placement.NodeID) func(placement.NodeID) fl
 
 // ownedLoad is a chain whose owner may change.
 type ownedLoad struct {
-	chain  *placement.Chain
-	owner  *placement.Owner
-	weight float64
-	hash   uint64 // orders chains of the same weight
-	cools  bool   // it may be handed over only when its cooldown has ended
+	chain      *placement.Chain
+	owner      *placement.Owner
+	weight     float64
+	hash       uint64 // orders chains of the same weight
+	inCooldown bool   // owner_cooldown still forbids a hand-over
 }
 
 // ownedBy returns the chains that a node owns and may hand over, the heaviest first.
-func (l *ownerLevels) ownedBy(node placement.NodeID) []ownedLoad {
+func (l *ownerBalancer) ownedBy(node placement.NodeID) []ownedLoad {
 	var list []ownedLoad
 	process := l.view.Node(node).Incarnation
 	l.view.OwnedOn(node).Ascend("", func(id placement.ChainID, _ struct{}) bool {
 		_, measured := l.view.Measured(id)
 		c, o := l.view.Chain(id), l.view.Owner(id)
-		if (!l.counted && measured == l.declared) || o.Incarnation != process || o.Yielding != "" || !c.Wanted(node) {
+		if (!l.byCount && measured == l.unmeasured) || o.Incarnation != process || o.Yielding != "" || !c.Wanted(node) {
 			return true
 		}
-		hold := l.rules.held(levelingOwners, c)
+		hold := l.rules.whyHeld(balancingOwners, c)
 		weight := ownedPart(l.view, c)
 		if weight > 0 && (hold == "" || hold == GateCooldown) {
 			list = append(list, ownedLoad{c, o, float64(weight), chainset.Hash(id), hold == GateCooldown})
@@ -194,9 +194,9 @@ func (l *ownerLevels) ownedBy(node placement.NodeID) []ownedLoad {
 	return list
 }
 
-// successor returns the least loaded node to which x should be handed over, or "" if that would
-// not level the load.
-func (l *ownerLevels) successor(x *ownedLoad) placement.NodeID {
+// successor returns the least loaded node to which the chain should be handed over, or "" if that would
+// not even out the load.
+func (l *ownerBalancer) successor(x *ownedLoad) placement.NodeID {
 	next, least := placement.NodeID(""), math.Inf(1)
 	for i := range x.chain.Holders {
 		id := x.chain.Holders[i].Node
@@ -213,8 +213,8 @@ func (l *ownerLevels) successor(x *ownedLoad) placement.NodeID {
 	return next
 }
 
-// mayTake reports whether node can take x over now, and is expected to keep it.
-func (l *ownerLevels) mayTake(x *ownedLoad, node NodeID) bool {
+// mayTake reports whether node can take the chain over now, and is expected to keep it.
+func (l *ownerBalancer) mayTake(x *ownedLoad, node NodeID) bool {
 	c := x.chain
 	if m := c.Rebalance(); m != nil && m.From == node {
 		return false
@@ -223,11 +223,11 @@ func (l *ownerLevels) mayTake(x *ownedLoad, node NodeID) bool {
 		lagsAtMost(c, node, l.lag, placement.LagSmall) && l.mayRefill(c, l.view.Node(node))
 }
 
-// hasRoom reports whether node has so little load that x would not leave it again. If some nodes cannot own their
-// share, the others must own more. Then it is enough that node owns clearly less than the present owner.
-func (l *ownerLevels) hasRoom(x *ownedLoad, node NodeID) bool {
+// hasRoom reports whether node has so little load that the chain would not leave it again. If some nodes cannot own
+// their share, the others must own more. Then it is enough that node owns clearly less than the present owner.
+func (l *ownerBalancer) hasRoom(x *ownedLoad, node NodeID) bool {
 	from := l.load(x.owner.Node)
-	if !l.counted {
+	if !l.byCount {
 		return l.loadWith(node, x.weight) < from-ownerLoadBand/2*l.mean
 	}
 	share, band := l.share(node)
@@ -235,8 +235,8 @@ func (l *ownerLevels) hasRoom(x *ownedLoad, node NodeID) bool {
 	return owned <= share+band/2 || (l.unequal && owned <= from*l.size[node]-band)
 }
 
-// least returns the load of the least loaded node.
-func (l *ownerLevels) least() float64 {
+// leastLoad returns the load of the least loaded node.
+func (l *ownerBalancer) leastLoad() float64 {
 	least := math.Inf(1)
 	for _, id := range l.open {
 		least = min(least, l.load(id))
@@ -244,26 +244,26 @@ func (l *ownerLevels) least() float64 {
 	return least
 }
 
-// high reports whether node has enough load for hand-overs to begin.
-func (l *ownerLevels) high(node placement.NodeID) bool {
-	if l.counted {
+// isOverloaded reports whether node has enough load for hand-overs to begin.
+func (l *ownerBalancer) isOverloaded(node placement.NodeID) bool {
+	if l.byCount {
 		share, band := l.share(node)
 		return l.weight[node]-share > band
 	}
-	return l.load(node)-l.least() > ownerLoadBand*l.mean
+	return l.load(node)-l.leastLoad() > ownerLoadBand*l.mean
 }
 
-// relieved reports whether node has handed over enough.
-func (l *ownerLevels) relieved(node NodeID) bool {
-	if l.counted {
+// isRelieved reports whether node has handed over enough.
+func (l *ownerBalancer) isRelieved(node NodeID) bool {
+	if l.byCount {
 		share, _ := l.share(node)
 		return l.weight[node]-share < 1
 	}
 	return l.load(node) <= (1+ownerLoadBand/2)*l.mean
 }
 
-// shift moves weight from one node to another, which may take no part.
-func (l *ownerLevels) shift(from, to NodeID, weight float64) {
+// shift moves weight from one node to another. The receiver is ignored if it does not take part in the balancing.
+func (l *ownerBalancer) shift(from, to NodeID, weight float64) {
 	l.weight[from] -= weight
 	if _, open := l.weight[to]; open {
 		l.weight[to] += weight
@@ -271,33 +271,33 @@ func (l *ownerLevels) shift(from, to NodeID, weight float64) {
 }
 
 // helps reports whether a hand-over will relieve node, now or when a cooldown ends.
-func (l *ownerLevels) helps(node placement.NodeID) bool {
-	if _, known := l.helped[node]; !known {
+func (l *ownerBalancer) helps(node placement.NodeID) bool {
+	if _, known := l.helpsCache[node]; !known {
 		fits := func(x ownedLoad) bool { return l.successor(&x) != "" }
-		l.helped[node] = l.high(node) && slices.ContainsFunc(l.ownedBy(node), fits)
+		l.helpsCache[node] = l.isOverloaded(node) && slices.ContainsFunc(l.ownedBy(node), fits)
 	}
-	return l.helped[node]
+	return l.helpsCache[node]
 }
 
-// balanceAmong levels the loads of the nodes with an adapter, or of the others: no chain can go from one kind to the
+// balanceAmong evens out the loads of the nodes with an adapter, or of the others: no chain can go from one kind to the
 // other. Once the hand-overs of measured chains have done what they can, those of the other chains follow. They change
 // nothing for the measured ones, so the two cannot work against each other.
 func (p *ownerPass) balanceAmong(adapters bool) {
 	weight := func(id placement.NodeID) int64 {
-		if owned, ok := p.owned[id]; ok && p.primaries(p.view.Node(id)) == adapters {
+		if owned, ok := p.owned[id]; ok && p.ownsDatabases(p.view.Node(id)) == adapters {
 			return int64(owned)
 		}
 		return -1
 	}
 	before := len(p.plan.HandOvers)
-	p.level(newOwnerLevels(p.rules, weight))
+	p.planHandOvers(newOwnerBalancer(p.rules, weight))
 	if p.view.Loads.Chains == nil {
 		return
 	}
 	if idle := idleWeights(p.view); len(idle) > 0 && len(p.plan.HandOvers) == before {
-		l := newOwnerLevels(p.rules, func(id placement.NodeID) int64 { return weight(id) - idle[id] })
-		l.declared = true
-		p.level(l)
+		l := newOwnerBalancer(p.rules, func(id placement.NodeID) int64 { return weight(id) - idle[id] })
+		l.unmeasured = true
+		p.planHandOvers(l)
 	}
 }
 
@@ -332,21 +332,21 @@ func idleWeights(v *placement.View) map[placement.NodeID]int64 {
 	return idle
 }
 
-// level plans hand-overs: those of the most loaded node first, and of its chains the heaviest that
-// fits elsewhere.
-func (p *ownerPass) level(l *ownerLevels) {
+// planHandOvers evens out the owners' load. It begins with the most loaded node, and with that node's heaviest
+// chain that fits elsewhere.
+func (p *ownerPass) planHandOvers(l *ownerBalancer) {
 	l.lag = p.Lag
 	nodes := slices.Clone(l.open)
 	slices.SortStableFunc(nodes, func(a, b placement.NodeID) int { return cmp.Compare(l.load(b), l.load(a)) })
-	begun := l.countBegun()
+	begun := l.countOpenHandOvers()
 	for _, node := range nodes {
 		left := handOversMax - begun[node]
-		goesOn := begun[node] > 0 && !l.relieved(node)
-		if left <= 0 || (!goesOn && !l.high(node)) {
+		goesOn := begun[node] > 0 && !l.isRelieved(node)
+		if left <= 0 || (!goesOn && !l.isOverloaded(node)) {
 			continue
 		}
 		for _, x := range l.ownedBy(node) {
-			if x.cools {
+			if x.inCooldown {
 				continue
 			}
 			next := l.successor(&x)
@@ -356,19 +356,19 @@ func (p *ownerPass) level(l *ownerLevels) {
 			p.plan.HandOvers = append(p.plan.HandOvers, OwnerHandOver{x.chain.ID, next, placement.YieldBalance})
 			l.shift(node, next, x.weight)
 			left--
-			if left == 0 || l.relieved(node) {
+			if left == 0 || l.isRelieved(node) {
 				break
 			}
 		}
 	}
 }
 
-// countBegun counts the chains that overloaded nodes are handing over for their successors, as measured loads do
-// already. It returns their number by node.
-func (l *ownerLevels) countBegun() map[NodeID]int {
+// countOpenHandOvers returns how many chains each overloaded node is already handing over, and credits these chains
+// to their next owners. It does nothing with measured loads, which already reflect open hand-overs.
+func (l *ownerBalancer) countOpenHandOvers() map[NodeID]int {
 	begun := map[NodeID]int{}
 	for _, node := range l.open {
-		if !l.counted || !l.high(node) {
+		if !l.byCount || !l.isOverloaded(node) {
 			continue
 		}
 		l.view.OwnedOn(node).Ascend("", func(id ChainID, _ struct{}) bool {

@@ -55,9 +55,10 @@ const (
 	handOversMax = 256 // per node, including those that have not ended
 )
 
-// Owners plans the owners of chains (docs/concepts/ownership.md). A vacant chain goes to the holder that
-// owns least for its weight and load capacity. Nodes that are about to stop, or are impaired, hand over what they own.
-// A chain with acks is handed over only at a small lag, and never granted here: that needs seals.
+// Owners plans the owners of chains (docs/concepts/ownership.md). A vacant chain goes to the holder that owns least
+// for its weight and load capacity. Nodes that are about to stop, or are impaired, hand over what they own. A
+// database is handed over only to a replica with a small lag. A vacant database gets no owner here, because its
+// replicas must be sealed first (docs/internals/rules.md#r2).
 func Owners(in OwnerInput) OwnerPlan {
 	if !in.View.NodesOwn() {
 		return OwnerPlan{}
@@ -115,7 +116,7 @@ type ownerPass struct {
 	rules  *pass           // knows holds, floor and gap; it has no index and no scorer
 	plan   OwnerPlan
 	owned  ownedByNode              // the nodes that may become owners
-	down   ownedByNode              // those that may only as a last resort
+	down   ownedByNode              // nodes whose service is down; they own only as a last resort
 	grants map[placement.NodeID]int // index in plan.Grants
 	size   nodeSizes
 }
@@ -123,9 +124,9 @@ type ownerPass struct {
 // ownedByNode is how much nodes own after the plan. See ownedOn.
 type ownedByNode map[placement.NodeID]int
 
-// with returns how much a node would own for its size with c after the plan, or -1 if it is not among the
-// candidates.
-func (p *ownerPass) with(c *placement.Chain, candidates ownedByNode) func(*placement.Node) int {
+// loadWith returns a function that says how much a node would own, relative to its size, if it also got the chain.
+// The function returns -1 for a node that is not a candidate.
+func (p *ownerPass) loadWith(c *placement.Chain, candidates ownedByNode) func(*placement.Node) int {
 	part := ownedPart(p.view, c)
 	return func(n *placement.Node) int {
 		if count, ok := candidates[n.ID]; ok {
@@ -140,12 +141,12 @@ func (p *ownerPass) grantVacant() {
 	left := grantsMax
 	p.view.OwnedOn("").Ascend("", func(id placement.ChainID, _ struct{}) bool {
 		c, o := p.view.Chain(id), p.view.Owner(id)
-		if o.Replication != nil { // it needs seals (docs/internals/rules.md#r2)
+		if o.Replication != nil { // a database's replicas must be sealed first (docs/internals/rules.md#r2)
 			return true
 		}
-		n, among := p.view.NextOwner(c, p.with(c, p.owned)), p.owned
+		n, among := p.view.NextOwner(c, p.loadWith(c, p.owned)), p.owned
 		if n == nil {
-			n, among = p.view.NextOwner(c, p.with(c, p.down)), p.down
+			n, among = p.view.NextOwner(c, p.loadWith(c, p.down)), p.down
 		}
 		if n == nil || p.awaitsBetterCopy(c, n) {
 			return true
@@ -184,11 +185,11 @@ func (p *ownerPass) awaitsBetterCopy(c *placement.Chain, n *placement.Node) bool
 	}
 	r := p.rules.newRuling(proposal{kind: handingOver, chain: c, from: n.ID, score: score})
 	return slices.ContainsFunc(c.Holders, func(h placement.Holder) bool {
-		return p.view.Node(h.Node).CanOwn() && r.betterOwner(h.Node)
+		return p.view.Node(h.Node).CanOwn() && r.isBetterOwner(h.Node)
 	})
 }
 
-// handOver asks for up to handOversMax hand-overs of a process. Those that have not ended count.
+// toHandOver asks for up to handOversMax hand-overs of a process. Those that have not ended count.
 func (p *ownerPass) handOver(node placement.NodeID, process placement.Incarnation, cause placement.YieldCause) {
 	limit := handOversMax
 	p.view.OwnedOn(node).Ascend("", func(id placement.ChainID, _ struct{}) bool {
@@ -202,7 +203,7 @@ func (p *ownerPass) handOver(node placement.NodeID, process placement.Incarnatio
 		case cause == placement.YieldCopyGone && c.Wanted(node):
 			return true
 		}
-		next := successor(p.view, c, p.Lag, p.with(c, p.owned))
+		next := successor(p.view, c, p.Lag, p.loadWith(c, p.owned))
 		if next == nil || (cause == placement.YieldImpaired && next.Impaired() && c.Wanted(node)) {
 			return true
 		}
@@ -216,8 +217,8 @@ func (p *ownerPass) handOver(node placement.NodeID, process placement.Incarnatio
 	})
 }
 
-// mayRefill reports whether the scores of users let balance hand c over to n.
-func (l *ownerLevels) mayRefill(c *placement.Chain, n *placement.Node) bool {
+// mayRefill reports whether the scores of users let the rebalancer hand c over to n.
+func (l *ownerBalancer) mayRefill(c *placement.Chain, n *placement.Node) bool {
 	if l.view.OwnerScore == nil {
 		return true
 	}
@@ -230,12 +231,12 @@ func (l *ownerLevels) mayRefill(c *placement.Chain, n *placement.Node) bool {
 	return hold == relief.NotHeld && known && !l.rules.belowFloor(c, score)
 }
 
-// shunnedSample is how many chains of a node decide whether it is shunned.
-const shunnedSample = 32
+// unfitSampleSize is how many of a node's chains isUnfitToOwn examines.
+const unfitSampleSize = 32
 
-// shunned reports whether n owns nothing, and seems to be below the floor for all of its chains. It then has
+// isUnfitToOwn reports whether n owns nothing, and seems to be below the floor for all of its chains. It then has
 // no share. Otherwise the other nodes would exceed theirs, and every pass would search all their chains in vain.
-func (l *ownerLevels) shunned(n *placement.Node) bool {
+func (l *ownerBalancer) isUnfitToOwn(n *placement.Node) bool {
 	if l.view.OwnerScore == nil || l.weight[n.ID] > 0 {
 		return false
 	}
@@ -245,18 +246,19 @@ func (l *ownerLevels) shunned(n *placement.Node) bool {
 			reaches = l.mayRefill(c, n)
 			low++
 		}
-		return !reaches && low < shunnedSample
+		return !reaches && low < unfitSampleSize
 	})
 	return low > 0 && !reaches
 }
 
-// primaries reports whether n owns chains with acks, and no others.
-func (p *ownerPass) primaries(n *placement.Node) bool {
+// ownsDatabases reports whether a node is of the kind that owns databases, and no other chains.
+func (p *ownerPass) ownsDatabases(n *placement.Node) bool {
 	return p.view.FeatureLevel >= placement.ReplicationLevel && n.HasAdapter()
 }
 
-// limitRefills leaves one hand-over for balance to each node that [relief.Recovers]. The state machine counts it in
-// the node's round, so the next plan knows whether the node may get more.
+// limitRefills keeps at most one balancing hand-over to each node that is recovering from a low score; see
+// [relief.Recovers]. The state machine counts that hand-over against the node's evict_share, so the next plan knows
+// whether the node may get more.
 func (p *ownerPass) limitRefills() {
 	refilled := map[NodeID]bool{}
 	p.plan.HandOvers = slices.DeleteFunc(p.plan.HandOvers, func(h OwnerHandOver) bool {

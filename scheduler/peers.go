@@ -8,32 +8,33 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// peerIndex counts, for every label or id that some spec names in one kind of wish, where the
-// chains are that have it, and where those are that name it.
+// peerIndex tracks where the chains of colocations, or of anti-affinities, have their copies. It has a group for
+// each label or chain id that such a rule names.
 type peerIndex struct {
-	colocate bool // the kind: colocation, or else anti-affinity
-	groups   map[placement.Label]*peerGroup
-	naming   map[placement.NodeID]int64 // copies of chains that name any group; only for colocation
+	colocate    bool // true = an index of colocations, false = of anti-affinities
+	groups      map[placement.Label]*peerGroup
+	namerCopies map[placement.NodeID]int64 // by node: copies of chains with a colocation
 
 	uncounted []*peerGroup // added since the last recount
-	changed   []*peerGroup // since the last recount
+	changed   []*peerGroup // groups that have changed since the last recount
 	crowdingIndex
 }
 
-// peerGroup has the chains with one label, its members, and the chains that name the label.
+// peerGroup tracks one label. Its members are the chains that have the label. Its namers are the chains that name
+// the label in a colocation or an anti-affinity.
 type peerGroup struct {
-	label   placement.Label
-	wanted  int  // number of chains that name it
-	counted bool // the fields below are valid
-	changed bool // it is in peerIndex.changed
-	at      map[placement.NodeID]peerCount
-	total   int // copies of members
+	label      placement.Label
+	namerCount int  // number of chains that name the label
+	counted    bool // the fields below are valid
+	changed    bool // it is in peerIndex.changed
+	copiesOn   map[placement.NodeID]peerCount
+	total      int // copies of members
 
 	members, namers chainSet // only for colocation
 	groupCrowding
 }
 
-// peerCount is a number of copies. A chain that names a label of its own counts in both.
+// peerCount counts the copies of a group's members and namers; see [peerGroup]. A chain can be both.
 type peerCount struct{ members, namers int32 }
 
 func (c peerCount) plus(role peerCount, times int) peerCount {
@@ -42,11 +43,13 @@ func (c peerCount) plus(role peerCount, times int) peerCount {
 }
 
 func newPeerIndex(colocate bool) peerIndex {
-	return peerIndex{colocate: colocate, groups: map[placement.Label]*peerGroup{}, naming: map[placement.NodeID]int64{}}
+	return peerIndex{
+		colocate: colocate, groups: map[placement.Label]*peerGroup{}, namerCopies: map[placement.NodeID]int64{},
+	}
 }
 
-// wishes returns the expressions of c that the index is about.
-func (x *peerIndex) wishes(c *placement.Chain) []string {
+// expressions returns the chain's colocations or its anti-affinities, whichever the index tracks.
+func (x *peerIndex) expressions(c *placement.Chain) []string {
 	if x.colocate {
 		return c.Spec.Colocate
 	}
@@ -55,32 +58,33 @@ func (x *peerIndex) wishes(c *placement.Chain) []string {
 
 // add adds (sign 1) or subtracts (-1) a chain.
 func (x *peerIndex) add(c *placement.Chain, sign int) {
-	for _, expr := range x.wishes(c) {
+	for _, expr := range x.expressions(c) {
 		label := peerLabel(expr)
 		g := x.groups[label]
 		if g == nil {
-			g = &peerGroup{label: label, at: map[placement.NodeID]peerCount{}}
+			g = &peerGroup{label: label, copiesOn: map[placement.NodeID]peerCount{}}
 			x.groups[label], x.uncounted = g, append(x.uncounted, g)
 		}
-		g.wanted += sign
-		x.change(g)
+		g.namerCount += sign
+		x.markChanged(g)
 	}
 	if x.colocate && len(c.Spec.Colocate) > 0 {
-		for node := range planned(c) {
-			add(x.naming, node, int64(sign))
+		for node := range plannedNodes(c) {
+			addCount(x.namerCopies, node, int64(sign))
 		}
 	}
-	x.count(c, sign, true)
+	x.addCopies(c, sign, true)
 }
 
-func (x *peerIndex) change(g *peerGroup) {
+func (x *peerIndex) markChanged(g *peerGroup) {
 	if !g.changed {
 		g.changed, x.changed = true, append(x.changed, g)
 	}
 }
 
-// count adds the copies of c to its groups, but only to those whose counted field has that value.
-func (x *peerIndex) count(c *placement.Chain, sign int, counted bool) {
+// addCopies adds (sign 1) or subtracts (-1) the chain's copies in its groups. It updates either the groups that
+// have been counted before, or only the new ones.
+func (x *peerIndex) addCopies(c *placement.Chain, sign int, counted bool) {
 	if len(x.groups) == 0 {
 		return
 	}
@@ -88,29 +92,29 @@ func (x *peerIndex) count(c *placement.Chain, sign int, counted bool) {
 		if g.counted != counted {
 			continue
 		}
-		x.change(g)
+		x.markChanged(g)
 		if role.members != role.namers {
 			g.oneSided += sign
 		}
 		if x.colocate {
-			include(&g.members, c.ID, sign*int(role.members))
-			include(&g.namers, c.ID, sign*int(role.namers))
+			updateSet(&g.members, c.ID, sign*int(role.members))
+			updateSet(&g.namers, c.ID, sign*int(role.namers))
 		}
-		for node := range planned(c) {
-			was := g.at[node]
+		for node := range plannedNodes(c) {
+			was := g.copiesOn[node]
 			is := was.plus(role, sign)
-			if g.at[node] = is; is == (peerCount{}) {
-				delete(g.at, node)
+			if g.copiesOn[node] = is; is == (peerCount{}) {
+				delete(g.copiesOn, node)
 			}
 			g.total += sign * int(role.members)
-			g.meet(was, -1)
-			g.meet(is, 1)
+			g.countNode(was, -1)
+			g.countNode(is, 1)
 		}
 	}
 }
 
-// include adds id to a set if sign is positive, and deletes it if sign is negative.
-func include(set *chainSet, id placement.ChainID, sign int) {
+// updateSet adds id to a set if sign is positive, and deletes it if sign is negative.
+func updateSet(set *chainSet, id placement.ChainID, sign int) {
 	if sign > 0 {
 		set.Insert(id)
 	} else if sign < 0 {
@@ -118,10 +122,11 @@ func include(set *chainSet, id placement.ChainID, sign int) {
 	}
 }
 
-// roles returns the groups that c belongs to or names, each once, and what a copy of c counts there.
+// roles yields each group of which the chain is a member or a namer, once, with what one copy adds to the group's
+// counts.
 func (x *peerIndex) roles(c *placement.Chain) iter.Seq2[*peerGroup, peerCount] {
 	return func(yield func(*peerGroup, peerCount) bool) {
-		wishes := x.wishes(c)
+		wishes := x.expressions(c)
 		for label := range labelsOf(c) {
 			g, role := x.groups[label], peerCount{members: 1}
 			if g == nil {
@@ -149,7 +154,7 @@ func (x *peerIndex) roles(c *placement.Chain) iter.Seq2[*peerGroup, peerCount] {
 func (x *peerIndex) recount(chains placement.Table[placement.ChainID, *placement.Chain], nodes *nodeIndex) {
 	if len(x.uncounted) > 0 {
 		chains.Ascend("", func(_ placement.ChainID, c *placement.Chain) bool {
-			x.count(c, 1, false)
+			x.addCopies(c, 1, false)
 			return true
 		})
 	}
@@ -157,12 +162,12 @@ func (x *peerIndex) recount(chains placement.Table[placement.ChainID, *placement
 		g.counted = true
 	}
 	for _, g := range x.changed {
-		if g.changed = false; g.wanted == 0 {
+		if g.changed = false; g.namerCount == 0 {
 			delete(x.groups, g.label)
 		}
 	}
 	if !x.colocate {
-		x.survey(x.changed, nodes)
+		x.updateCrowding(x.changed, nodes)
 	}
 	x.uncounted, x.changed = nil, nil
 }
@@ -187,12 +192,12 @@ func labelsOf(c *placement.Chain) iter.Seq[placement.Label] {
 	}
 }
 
-// Peers is a label or id in an anti-affinity or a colocation, as one chain is concerned by it.
+// Peers is one chain's view of a label or chain id that an anti-affinity or a colocation names.
 // Its members are the chains that have the label, its namers those whose spec names it. Copies
 // count where they will be when all open and planned moves have ended, the chain's own included.
 type Peers struct {
 	Label         placement.Label // the key "chain" stands for an id
-	Member, Namer bool            // what the chain is
+	Member, Namer bool            // whether this chain has the label, and whether it names it
 
 	group *peerGroup
 	r     *Reservations
@@ -221,7 +226,7 @@ func (r *Reservations) peersOf(x *peerIndex, c *placement.Chain, list []Peers) [
 // On returns how many copies of members and of namers node has. If node is "", it returns the
 // copies of members on all nodes.
 func (p *Peers) On(node placement.NodeID) (members, namers int) {
-	n := p.group.at[node].plus(p.r.shifted[peerPlace{p.group, node}], 1)
+	n := p.group.copiesOn[node].plus(p.r.peerDeltas[peerPlace{p.group, node}], 1)
 	if node == "" {
 		return p.group.total + int(n.members), 0
 	}
@@ -248,7 +253,7 @@ func (r *Reservations) shiftPeers(c *placement.Chain, node placement.NodeID, tim
 		}
 		for g, role := range x.roles(c) {
 			for _, at := range []peerPlace{{g, node}, {g, ""}} {
-				r.shifted[at] = r.shifted[at].plus(role, times)
+				r.peerDeltas[at] = r.peerDeltas[at].plus(role, times)
 			}
 		}
 	}
@@ -270,5 +275,5 @@ func (r *Reservations) Beside(expr string, node placement.NodeID) int {
 
 // Colocates reports whether node has a copy of a chain with a colocation, before this pass.
 func (r *Reservations) Colocates(node placement.NodeID) bool {
-	return r.pending.together.naming[node] > 0
+	return r.pending.together.namerCopies[node] > 0
 }

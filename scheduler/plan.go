@@ -33,7 +33,7 @@ type Input struct {
 	Facts  placement.Facts
 	Now    placement.Time // cluster time of the pass
 	Config Config
-	Scorer PlacementScorer // nil = none, and balance does nothing
+	Scorer PlacementScorer // nil = none, and the rebalancer does nothing
 	Cursor Cursor          // where the last pass stopped; zero = start at the beginning
 	Work   int             // maximum number of chains that a stage examines; 0 = unlimited
 
@@ -41,11 +41,11 @@ type Input struct {
 	// Renewed reports whether a node has renewed its lease lately; nil = all have. Until then, a new
 	// leader does not know whether the node's service is down.
 	Renewed func(*placement.Node) bool
-	// Lag returns how far the copy of a chain with acks on a node is behind its primary, and whether it is
-	// fit to take over; see [placement.View.MaySucceed]. nil = no member lags.
+	// Lag returns how far a database's replica on a node is behind its primary, and whether it is
+	// fit to take over; see [placement.View.MaySucceed]. nil = no replica lags.
 	Lag func(*placement.Chain, placement.NodeID) (lag time.Duration, fit bool)
 	// Unreplicated returns what the primary of a chain on a node has and its replicas lack, in words, or "".
-	// Balance leaves such a chain alone. nil = nothing.
+	// The rebalancer leaves such a chain alone. nil = nothing.
 	Unreplicated func(placement.ChainID, placement.NodeID) string
 	// Pools returns what only the leader knows about a pool; nil = nothing. [Decide] does not call it.
 	Pools func(placement.PoolID) PoolFacts
@@ -66,7 +66,7 @@ type Cursor struct {
 	BalanceNode placement.NodeID
 	Balance     placement.ChainID
 	Owner       placement.ChainID
-	// Waiting has the times since when copies wait for [placement.Config.EvictAfter]; nil = none does.
+	// Waiting records when each copy began to wait for [placement.Config.EvictAfter]; nil = no copy waits.
 	Waiting placement.Table[string, placement.Time]
 }
 
@@ -94,12 +94,12 @@ type Plan struct {
 // a [Planner] makes the same plans repeatedly at a lower cost.
 func Decide(in Input) Plan { return NewPlanner().Plan(in, nil) }
 
-// frozen reports whether new moves are stopped. An expired freeze holds until the state
+// isFrozen reports whether new moves are stopped. An expired freeze holds until the state
 // machine has ended it.
-func (p *pass) frozen() bool {
+func (p *pass) isFrozen() bool {
 	f := p.view.Freeze
 	if f != nil {
-		p.wake(f.Until)
+		p.wakeAt(f.Until)
 	}
 	return f != nil
 }

@@ -19,11 +19,11 @@ type Changes func(since placement.Revision, chain func(placement.ChainID), node 
 // A scorer with a Refuse function may change its mind about any chain at any time. Every
 // plan with such a scorer rebuilds the index.
 type Planner struct {
-	index *workIndex // nil before the first plan
-	last  Input
-	plan  Plan // of last
+	index     *workIndex // nil before the first plan
+	lastInput Input
+	lastPlan  Plan // the result for lastInput
 
-	averaged bool // the index has the slow averages of loads
+	usesAverages bool // the index was built from the long-term averages of loads
 }
 
 // NewPlanner returns a planner. Its first plan costs as much as Decide.
@@ -33,42 +33,43 @@ func NewPlanner() *Planner { return &Planner{} }
 // changed since the view of the last plan; nil means that the changes are unknown. The
 // planner keeps in.View until its next plan.
 func (p *Planner) Plan(in Input, changes Changes) Plan {
-	if p.nothingNew(&in) {
-		return p.plan
+	if p.canReusePlan(&in) {
+		return p.lastPlan
 	}
 	if in.View.RestoreGuard != nil {
 		return Plan{Passes: 1} // docs/internals/rules.md#s5: nothing is dropped, moved or repaired
 	}
-	p.last = Input{} // a guard may end this plan within a call of the scorer
-	if in.averaged() != p.averaged {
+	p.lastInput = Input{} // invalidate the cached plan, in case this pass is aborted inside a call of the scorer
+	if in.usesAverages() != p.usesAverages {
 		p.index = nil // the weights of all measured chains have changed
-		p.averaged = in.averaged()
+		p.usesAverages = in.usesAverages()
 	}
-	view := in.weighed()
-	p.follow(view, changes)
+	view := in.placementView()
+	p.updateIndex(view, changes)
 	index := p.index
-	if refuse := in.refusal(); refuse != nil {
+	if refuse := in.scorerRefuse(); refuse != nil {
 		index = indexChains(view, "", refuse, true)
 	}
-	p.last, p.plan = in, newPass(in, index).decideAll()
-	return p.plan
+	p.lastInput, p.lastPlan = in, newPass(in, index).decideAll()
+	return p.lastPlan
 }
 
-// nothingNew reports whether the last plan made no decision and is still valid, because
+// canReusePlan reports whether the last plan made no decision and is still valid, because
 // only the time has changed and no timer has expired.
-func (p *Planner) nothingNew(in *Input) bool {
-	old, plan := &p.last, &p.plan
+func (p *Planner) canReusePlan(in *Input) bool {
+	old, plan := &p.lastInput, &p.lastPlan
 	return old.View != nil && len(plan.Decisions) == 0 && !plan.More && plan.Next == (Cursor{}) &&
 		in.Now >= old.Now && (plan.Wake == placement.Never || in.Now < plan.Wake) &&
 		in.View.Lineage == old.View.Lineage && in.View.Index == old.View.Index && in.View.Revision == old.View.Revision &&
-		in.Config == old.Config && in.Work == old.Work && steady(in.Scorer) && same(in.Scorer, old.Scorer) && same(in.Facts.Samples, old.Facts.Samples)
+		in.Config == old.Config && in.Work == old.Work && isSteady(in.Scorer) && same(in.Scorer, old.Scorer) &&
+		same(in.Facts.Samples, old.Facts.Samples)
 }
 
-// steady reports whether scores change only with the input of a pass.
-func steady(s PlacementScorer) bool { return s == nil || !s.Traits().Volatile }
+// isSteady reports whether scores change only with the input of a pass.
+func isSteady(s PlacementScorer) bool { return s == nil || !s.Traits().Volatile }
 
-// refusal returns the scorer's Refuse for one pass, or nil.
-func (in *Input) refusal() refuseFunc {
+// scorerRefuse returns the scorer's Refuse for one pass, or nil.
+func (in *Input) scorerRefuse() refuseFunc {
 	if in.Scorer == nil {
 		return nil
 	}
@@ -80,39 +81,40 @@ func same(a, b any) bool {
 	return a == nil && b == nil || a != nil && b != nil && reflect.ValueOf(a).Comparable() && reflect.ValueOf(b).Comparable() && a == b
 }
 
-// follow updates the index to the view, or rebuilds it.
-func (p *Planner) follow(v *placement.View, changes Changes) {
-	if p.index == nil || changes == nil || v.Lineage != p.index.view.Lineage || !p.index.follow(v, changes) {
+// updateIndex updates the index to the view, or rebuilds it.
+func (p *Planner) updateIndex(v *placement.View, changes Changes) {
+	if p.index == nil || changes == nil || v.Lineage != p.index.view.Lineage || !p.index.catchUp(v, changes) {
 		p.index = indexChains(v, "", nil, true)
 	}
 }
 
-// indexChains returns a new index of the chains of a pool, or of those with copies if pool is "". Without queues,
-// it has only their pending changes.
+// indexChains returns a new index of the chains of a pool, or of the chains outside pools if pool is "". If queues
+// is false, it fills in only the [pendingChanges], and leaves the queues empty.
 func indexChains(v *placement.View, pool placement.PoolID, refuse refuseFunc, queues bool) *workIndex {
-	a := newWorkIndex(v, indexNodes(v))
-	a.refuse = refuse
+	x := newWorkIndex(v, indexNodes(v))
+	x.refuse = refuse
 	v.Chains.Ascend("", func(_ placement.ChainID, c *placement.Chain) bool {
 		switch {
 		case c.Spec.Pool != pool:
 		case queues:
-			a.update(c, 1)
+			x.update(c, 1)
 		default:
-			a.add(v, c, 1)
+			x.add(v, c, 1)
 		}
 		return true
 	})
-	a.recount(v.Chains, a.nodes)
-	return a
+	x.recount(v.Chains, x.nodes)
+	return x
 }
 
-// trialPass prepares a pass that can only explain and count, because its queues are empty.
-func trialPass(in Input) *pass {
-	return newPass(in, indexChains(in.weighed(), "", in.refusal(), false))
+// newDryRunPass prepares a pass that can only explain and count, because its queues are empty.
+func newDryRunPass(in Input) *pass {
+	return newPass(in, indexChains(in.placementView(), "", in.scorerRefuse(), false))
 }
 
-// withCopies returns c, or nil for a chain of a pool: that is no concern of the scheduler. c may be nil.
-func withCopies(c *placement.Chain) *placement.Chain {
+// unlessPooled returns c, or nil if c is nil or belongs to a pool. Chains of pools have no copies for [Decide] to
+// place.
+func unlessPooled(c *placement.Chain) *placement.Chain {
 	if c != nil && c.Spec.Pool != "" {
 		return nil
 	}
@@ -123,18 +125,18 @@ func withCopies(c *placement.Chain) *placement.Chain {
 // Either may be nil.
 type chainChange struct{ was, is *placement.Chain }
 
-// follow updates the index to a newer view. It returns false if the changes are unknown, or
+// catchUp updates the index to a newer view. It returns false if the changes are unknown, or
 // if rebuilding the index is as fast.
-func (a *workIndex) follow(v *placement.View, changes Changes) bool {
+func (x *workIndex) catchUp(v *placement.View, changes Changes) bool {
 	seen, nodes := map[placement.ChainID]bool{}, map[placement.NodeID]bool{}
 	var chains []chainChange
 	var changed []placement.NodeID
-	if !changes(a.view.Revision, func(id placement.ChainID) {
+	if !changes(x.view.Revision, func(id placement.ChainID) {
 		if seen[id] {
 			return
 		}
 		seen[id] = true
-		if c := (chainChange{withCopies(a.view.Chain(id)), withCopies(v.Chain(id))}); c != (chainChange{}) {
+		if c := (chainChange{unlessPooled(x.view.Chain(id)), unlessPooled(v.Chain(id))}); c != (chainChange{}) {
 			chains = append(chains, c)
 		}
 	}, func(id placement.NodeID) {
@@ -145,10 +147,10 @@ func (a *workIndex) follow(v *placement.View, changes Changes) bool {
 	}) {
 		return false
 	}
-	r := a.nodes
+	r := x.nodes
 	if len(changed) > 0 {
 		r = indexNodes(v)
-		a.affected(r, changed, func(c *placement.Chain) {
+		x.visitAffected(r, changed, func(c *placement.Chain) {
 			if !seen[c.ID] { // the chain itself has not changed
 				seen[c.ID] = true
 				chains = append(chains, chainChange{c, c})
@@ -156,44 +158,45 @@ func (a *workIndex) follow(v *placement.View, changes Changes) bool {
 		})
 	}
 	if len(chains) > 1000 && len(chains) > v.Chains.Len()/2 ||
-		r.emptyReady != a.nodes.emptyReady || v.FeatureLevel != a.view.FeatureLevel || // the kinds of repairs depend on these
-		v.Loads.Unit != a.view.Loads.Unit { // the weights of all measured chains have changed
+		r.emptyReady != x.nodes.emptyReady || v.FeatureLevel != x.view.FeatureLevel || // the kinds of repairs depend on these
+		v.Loads.Unit != x.view.Loads.Unit { // the weights of all measured chains have changed
 		return false
 	}
 	for _, c := range chains {
 		if c.was != nil {
-			a.update(c.was, -1)
+			x.update(c.was, -1)
 		}
 	}
-	a.show(v, r)
+	x.setView(v, r)
 	for _, c := range chains {
 		if c.is != nil {
-			a.update(c.is, 1)
+			x.update(c.is, 1)
 		}
 	}
-	a.recount(v.Chains, a.nodes)
+	x.recount(v.Chains, x.nodes)
 	return true
 }
 
-// affected calls touch for the chains whose queues may change because nodes have: those on
-// a changed node and, if different nodes are open now, those that need a target.
-func (a *workIndex) affected(r *nodeIndex, changed []placement.NodeID, touch func(*placement.Chain)) {
-	reopened := !slices.Equal(a.nodes.open, r.open)
+// visitAffected calls touch for each chain whose queues may be affected by the changed nodes: the chains on those
+// nodes and, if the possible targets have changed, the chains that need a target.
+func (x *workIndex) visitAffected(r *nodeIndex, changed []placement.NodeID, touch func(*placement.Chain)) {
+	reopened := !slices.Equal(x.nodes.open, r.open)
 	for _, id := range changed {
-		old, _ := a.nodes.Get(id)
+		old, _ := x.nodes.Get(id)
 		now, _ := r.Get(id)
 		if sameQueues(old, now) {
 			continue
 		}
 		reopened = true // it may now satisfy a chain's requirements
-		a.view.ChainsOn(id, func(c *placement.Chain, _ *placement.Holder) bool {
+		x.view.ChainsOn(id, func(c *placement.Chain, _ *placement.Holder) bool {
 			touch(c)
 			return true
 		})
 	}
-	if reopened && (a.requiring > 0 || a.nodes.adapters || r.adapters || min(len(a.nodes.open), len(r.open)) <= holdersMax) {
-		for _, id := range a.seekingTarget() {
-			touch(a.view.Chain(id))
+	if reopened && (x.constrainedCount > 0 || x.nodes.hasAdapters || r.hasAdapters ||
+		min(len(x.nodes.open), len(r.open)) <= holdersMax) {
+		for _, id := range x.chainsNeedingTarget() {
+			touch(x.view.Chain(id))
 		}
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// PoolFacts is what only the leader knows about a pool.
+// PoolFacts is the leader's telemetry about a pool, which is not in the replicated state.
 type PoolFacts struct {
 	Closed map[placement.Incarnation]bool // workers that get no chain for balance now
 	Silent map[placement.Incarnation]bool // workers that have not renewed their lease lately
@@ -17,37 +17,38 @@ type PoolFacts struct {
 	Arrived placement.Time
 	Uneven  bool
 
-	// Starting has the chains that may yet fail to start, in ascending order. Their load moves no chain.
+	// Starting has the chains that may yet fail to start, in ascending order. Their load is no reason to rebalance.
 	Starting []placement.ChainID
 }
 
-func (in *Input) poolFacts(id placement.PoolID) *PoolFacts {
+func (in *Input) poolTelemetry(id placement.PoolID) *PoolFacts {
 	if in.Pools == nil {
 		return new(PoolFacts)
 	}
 	return new(in.Pools(id))
 }
 
-// DecidePool returns the evictions for a pool that the scorer places (docs/internals/rules.md#w18). It runs
-// the stages constraint, for what the scorer refuses, and balance, as if the workers were nodes and each
-// chain a copy on its owner. Each decision is a hand-over. It is pure, and takes time in proportion to the
+// DecidePool returns the evictions for a pool that the scorer places (docs/internals/rules.md#w18). It runs the
+// constraint stage (for workers that the scorer refuses) and the balance stage, as if the workers were nodes and
+// each chain a copy on its owner. Each decision is a hand-over. It is pure, and takes time in proportion to the
 // pool.
 func DecidePool(in Input, id placement.PoolID) Plan {
 	if in.Scorer == nil || !in.View.Pool(id).Policy().Scored {
 		return Plan{Passes: 1}
 	}
-	facts := in.poolFacts(id)
-	if in.View.Freeze != nil || facts.Paused != "" {
+	telemetry := in.poolTelemetry(id)
+	if in.View.Freeze != nil || telemetry.Paused != "" {
 		return Plan{Passes: 1}
 	}
-	x := project(&in, id, facts)
-	p := x.pass(in, true)
-	p.plan.Next.Constraint = p.run(placement.CauseConstraint, &p.index.constraint, p.Cursor.Constraint, p.examineRefused)
+	x := project(&in, id, telemetry)
+	p := x.newPass(in, true)
+	p.plan.Next.Constraint = p.runStage(placement.CauseConstraint, &p.index.constraint, p.Cursor.Constraint,
+		p.examineRefused)
 	p.rebalance()
 	for i := range p.plan.Decisions {
 		d := &p.plan.Decisions[i]
-		x.handOver(d)
-		if x.forArrival(d) {
+		x.toHandOver(d)
+		if x.isForArrival(d) {
 			p.plan.ForArrival = append(p.plan.ForArrival, d.Chain)
 		}
 	}
@@ -69,12 +70,12 @@ func ExplainInPool(in Input, id ChainID, worker NodeID) (e Explanation, ok bool)
 	if pooled == nil || !in.View.Pool(pooled.Spec.Pool).Policy().Scored {
 		return Explanation{}, false
 	}
-	x := project(&in, pooled.Spec.Pool, in.poolFacts(pooled.Spec.Pool))
+	x := project(&in, pooled.Spec.Pool, in.poolTelemetry(pooled.Spec.Pool))
 	if worker != "" && x.nodes[worker] == nil {
 		return Explanation{}, false
 	}
 	c := x.view.Chain(id)
-	e = x.pass(in, false).explanation(c, worker)
+	e = x.newPass(in, false).explanation(c, worker)
 	if m := c.Rebalance(); m != nil { // the successor is no owner yet
 		e.Holders = slices.DeleteFunc(e.Holders, func(r NodeRating) bool { return r.Node == m.To })
 	}
@@ -82,65 +83,65 @@ func ExplainInPool(in Input, id ChainID, worker NodeID) (e Explanation, ok bool)
 	return e, true
 }
 
-// explainInPool runs the stages of [DecidePool] on c. None concerns a chain that is vacant, or on its way.
+// explainInPool runs the stages of [DecidePool] on c. They skip a chain that is vacant, or is being handed over.
 func (p *pass) explainInPool(c *placement.Chain) {
 	if len(c.Holders) == 0 || len(c.Moves) > 0 {
 		return
 	}
 	switch {
 	case p.scores == nil:
-		p.gate(GateScorer, false, func() gateText {
-			w := scorerText()
-			w.text = "no scorer is installed, so no chain of the pool is evicted"
-			return w
+		p.check(GateScorer, false, func() checkText {
+			desc := scorerText()
+			desc.text = "no scorer is installed, so no chain of the pool is evicted"
+			return desc
 		})
-	case p.frozen():
-		p.gate(GateFreeze, false, p.freezeText)
-	case p.pool.facts.Paused != "":
-		p.gate(GatePool, false, func() gateText { return gateText{text: p.pool.facts.Paused} })
+	case p.isFrozen():
+		p.check(GateFreeze, false, p.freezeText)
+	case p.pool.telemetry.Paused != "":
+		p.check(GatePool, false, func() checkText { return checkText{text: p.pool.telemetry.Paused} })
 	default:
 		p.trace.cause = placement.CauseConstraint
 		p.examineRefused(c)
-		if !p.touched[c.ID] {
+		if !p.decided[c.ID] {
 			p.trace.cause = placement.CauseBalance
 			p.explainBalance(c)
 		}
 	}
 }
 
-// reword makes an explanation one about workers.
+// reword rewrites an explanation so that it speaks of workers and hand-overs instead of nodes and copies.
 func (x *projection) reword(e *Explanation) {
-	e.Text = x.words(e.Text)
+	e.Text = x.workerText(e.Text)
 	e.Gates = slices.DeleteFunc(e.Gates, func(g Gate) bool {
 		return g.Pass && (g.Name == GateDesired || g.Name == GateCopies || g.Name == GateSource) // they count copies
 	})
 	for i := range e.Gates {
 		g := &e.Gates[i]
-		g.Text, g.Value = x.words(g.Text), x.words(g.Value)
+		g.Text, g.Value = x.workerText(g.Text), x.workerText(g.Value)
 	}
 	for i, change := range e.WouldChange {
-		e.WouldChange[i] = x.words(change)
+		e.WouldChange[i] = x.workerText(change)
 	}
 	if e.Decision != nil {
-		x.handOver(e.Decision)
+		x.toHandOver(e.Decision)
 	}
 }
 
-// Placer chooses owners for the chains of a pool, as repair chooses a node for a missing copy. Each choice
-// counts for the next ones. Creating one takes time in proportion to the pool, and a choice in proportion to
-// its workers. It must be used by one goroutine.
+// Placer chooses owners for the chains of a pool, as repair chooses a node for a missing copy. Later choices take
+// the load of earlier ones into account. Creating one takes time in proportion to the pool, and a choice in
+// proportion to its workers. It must be used by one goroutine.
 type Placer struct {
 	p      *pass
-	chains *oneMore
+	chains *tableWithNewChain
 }
 
-// oneMore is a table of chains in which Get also finds one that is about to be created.
-type oneMore struct {
+// tableWithNewChain is a table of chains in which Get also finds one that is about to be created.
+type tableWithNewChain struct {
 	placement.Table[ChainID, *placement.Chain]
 	chain *placement.Chain
 }
 
-func (t *oneMore) Get(id ChainID) (*placement.Chain, bool) {
+func (t *tableWithNewChain) Get(id ChainID) (*placement.Chain, bool) {
 	if t.chain != nil && t.chain.ID == id {
 		return t.chain, true
 	}
@@ -150,9 +151,9 @@ func (t *oneMore) Get(id ChainID) (*placement.Chain, bool) {
 // NewPlacer returns the placer for a pool, which must exist. It ignores in.Pools.
 func NewPlacer(in Input, id placement.PoolID) *Placer {
 	x := project(&in, id, nil)
-	chains := &oneMore{Table: x.view.Chains}
+	chains := &tableWithNewChain{Table: x.view.Chains}
 	x.view.Chains = chains
-	return &Placer{x.pass(in, false), chains}
+	return &Placer{x.newPass(in, false), chains}
 }
 
 // Place returns the scorer's choice for c among the workers that admit accepts or, if it has none, the one
@@ -160,11 +161,11 @@ func NewPlacer(in Input, id placement.PoolID) *Placer {
 // need not exist.
 func (l *Placer) Place(c *placement.Chain, admit func(placement.Incarnation) bool) placement.Incarnation {
 	p := l.p
-	c = p.pool.vacant(c)
+	c = p.pool.asVacant(c)
 	l.chains.chain = c
 	takes := func(id NodeID) bool {
 		n := p.view.Node(id)
-		return n != nil && admit(n.Incarnation) && p.admit(c, targetQuery{booked: true}, id).OK()
+		return n != nil && admit(n.Incarnation) && p.admit(c, targetQuery{budgeted: true}, id).OK()
 	}
 	var to *placement.Node
 	if p.scores != nil {
@@ -173,7 +174,7 @@ func (l *Placer) Place(c *placement.Chain, admit func(placement.Incarnation) boo
 		}
 	}
 	if to == nil {
-		to = p.emptiest(c, takes)
+		to = p.emptiestNode(c, takes)
 	}
 	if to == nil {
 		return 0
@@ -185,15 +186,16 @@ func (l *Placer) Place(c *placement.Chain, admit func(placement.Incarnation) boo
 // Reserve counts a chain for a worker that the state does not show as its owner yet.
 func (l *Placer) Reserve(c *placement.Chain, worker placement.Incarnation) {
 	node := placement.WorkerNode(l.p.pool.pool.ID, worker)
-	l.p.r.place(c, node, node, 1)
-	l.p.r.occupy(node, Holdings{Uses: l.p.pool.uses}, 1)
+	l.p.reserved.addLoad(c, node, node, 1)
+	l.p.reserved.occupy(node, Holdings{Uses: l.p.pool.uses}, 1)
 }
 
-// emptiest returns the node that would have the least load for its capacity with c, or nil if none takes it.
-func (p *pass) emptiest(c *placement.Chain, takes func(NodeID) bool) (best *placement.Node) {
+// emptiestNode returns the accepted node that would have the least load per capacity after getting the chain, or
+// nil if no node is accepted.
+func (p *pass) emptiestNode(c *placement.Chain, takes func(NodeID) bool) (best *placement.Node) {
 	least := 0.0
 	p.view.Nodes.Ascend("", func(id NodeID, n *placement.Node) bool {
-		load := float64(p.r.Load(id)+p.view.WeightOn(c, id)) / float64(n.LoadCapacity)
+		load := float64(p.reserved.Load(id)+p.view.WeightOn(c, id)) / float64(n.LoadCapacity)
 		if (best == nil || load < least) && takes(id) {
 			best, least = n, load
 		}

@@ -12,29 +12,29 @@ import (
 // projection shows a pool as a cluster: its workers are the nodes, each chain is one copy on its owner,
 // and a hand-over is an open move.
 type projection struct {
-	state *placement.View
-	now   placement.Time
-	pool  *placement.Pool
-	facts *PoolFacts // nil for a Placer, whose caller says who may get a chain
+	state     *placement.View
+	now       placement.Time
+	pool      *placement.Pool
+	telemetry *PoolFacts // nil for a Placer, whose caller says who may get a chain
 
 	view   placement.View
 	nodes  map[NodeID]*placement.Node
 	usages map[NodeID]placement.Usage
 	specs  map[*placement.Spec]*placement.Spec
-	uses   placement.Resources // of each chain; nil = no worker has a maximum
+	uses   placement.Resources // what each chain uses of a worker's maximum; nil = no maximums
 
-	earlier  map[ChainID]bool // see findEarlier
-	starting map[NodeID]int64 // the load of the starting chains
+	ownedBeforeArrival map[ChainID]bool // see findOwnedBeforeArrival
+	startingLoad       map[NodeID]int64 // by worker: the load of its chains in PoolFacts.Starting
 }
 
 // resourceChains is the named resource that stands for a worker's maximum of chains.
 const resourceChains = "chains"
 
 // project returns the projection of a pool, which must exist.
-func project(in *Input, id placement.PoolID, facts *PoolFacts) *projection {
+func project(in *Input, id placement.PoolID, telemetry *PoolFacts) *projection {
 	v := in.View
 	x := &projection{
-		state: v, now: in.Now, pool: v.Pool(id), facts: facts,
+		state: v, now: in.Now, pool: v.Pool(id), telemetry: telemetry,
 		nodes:  map[NodeID]*placement.Node{},
 		usages: map[NodeID]placement.Usage{},
 		specs:  map[*placement.Spec]*placement.Spec{},
@@ -45,9 +45,9 @@ func project(in *Input, id placement.PoolID, facts *PoolFacts) *projection {
 		Loads: placement.Loads{Pooled: v.Loads.Pooled, Unit: loadUnit(v, id)},
 	}
 	x.addWorkers()
-	x.findEarlier(in)
+	x.findOwnedBeforeArrival(in)
 	x.addChains()
-	x.weighStarting()
+	x.sumStartingLoad()
 	return x
 }
 
@@ -83,10 +83,10 @@ func (x *projection) addWorkers() {
 		n.Eligibility = x.eligibility(w)
 		most := x.pool.ChainsMaxOf(w)
 		switch {
-		case x.facts == nil:
-		case x.facts.Silent[id]:
+		case x.telemetry == nil:
+		case x.telemetry.Silent[id]:
 			n.State = placement.NodeSuspect
-		case !x.facts.Closed[id] && x.pool.OnProbation(w, x.now):
+		case !x.telemetry.Closed[id] && x.pool.OnProbation(w, x.now):
 			most = max(placement.ProbationChains, x.state.ChainsOf(w))
 		}
 		room := placement.AmountMax
@@ -101,7 +101,8 @@ func (x *projection) addWorkers() {
 	x.view.Nodes = placement.TableOf(x.nodes)
 }
 
-// eligibility returns whether a worker may get chains. The values that no node has complete "it is".
+// eligibility returns whether a worker may get chains. Values that exist only for workers are worded to fit into a
+// message, as in "it is on probation".
 func (x *projection) eligibility(w *placement.Worker) placement.Eligibility {
 	most := x.pool.ChainsMaxOf(w)
 	switch {
@@ -111,7 +112,7 @@ func (x *projection) eligibility(w *placement.Worker) placement.Eligibility {
 		return w.Eligibility
 	case !w.Open():
 		return "not ready"
-	case x.facts == nil || !x.facts.Closed[w.ID]:
+	case x.telemetry == nil || !x.telemetry.Closed[w.ID]:
 		return placement.Eligible
 	case w.Condition(placement.WorkerFailing) != nil:
 		return "failing"
@@ -127,8 +128,8 @@ func (x *projection) addChains() {
 	chains := map[ChainID]*placement.Chain{}
 	held := map[NodeID]map[ChainID]struct{}{}
 	x.state.MembersOf(x.pool.ID).Chains.Ascend("", func(id ChainID, _ struct{}) bool {
-		c := x.vacant(x.state.Chain(id))
-		x.own(c)
+		c := x.asVacant(x.state.Chain(id))
+		x.addOwnerCopy(c)
 		for i := range c.Holders {
 			node := c.Holders[i].Node
 			if held[node] == nil {
@@ -151,8 +152,8 @@ func (x *projection) addChains() {
 	x.view.Uses = placement.TableOf(uses)
 }
 
-// vacant returns a chain of the pool as one that lacks its only copy.
-func (x *projection) vacant(pooled *placement.Chain) *placement.Chain {
+// asVacant returns a pool's chain as an ordinary chain that wants one copy, and has none yet.
+func (x *projection) asVacant(pooled *placement.Chain) *placement.Chain {
 	spec := x.specs[pooled.Spec]
 	if spec == nil {
 		spec = new(*pooled.Spec)
@@ -170,8 +171,8 @@ func (x *projection) vacant(pooled *placement.Chain) *placement.Chain {
 	return &c
 }
 
-// own gives a vacant chain the copy of its owner, and the move of its hand-over.
-func (x *projection) own(c *placement.Chain) {
+// addOwnerCopy adds a copy on the owner to a chain from asVacant, and an open move if a hand-over is under way.
+func (x *projection) addOwnerCopy(c *placement.Chain) {
 	o := x.state.Owner(c.ID)
 	if o == nil {
 		return
@@ -183,7 +184,7 @@ func (x *projection) own(c *placement.Chain) {
 	c.EverReady = true
 	c.Holders = []placement.Holder{{Node: o.Node, Phase: placement.Ready, Epoch: placement.Epoch(o.Token), Since: o.Since}}
 	weight := x.view.WeightOn(c, o.Node)
-	x.use(o.Node, placement.Usage{Ready: 1, Weight: weight})
+	x.addUsage(o.Node, placement.Usage{Ready: 1, Weight: weight})
 	if o.Yielding == "" {
 		if x.whyKept(c) != "" {
 			c.PinnedUntil = x.now.Add(placement.DurationMax)
@@ -198,25 +199,25 @@ func (x *projection) own(c *placement.Chain) {
 		m.Cause = placement.CauseBalance
 		x.view.OpenMoves.Balance++
 	}
-	x.use(o.Node, placement.Usage{MovesOut: 1})
+	x.addUsage(o.Node, placement.Usage{MovesOut: 1})
 	if x.nodes[o.To] != nil {
 		m.To = o.To
 		c.Holders = append(c.Holders, placement.Holder{Node: o.To, Phase: placement.Pulling})
 		slices.SortFunc(c.Holders, func(a, b placement.Holder) int { return cmp.Compare(a.Node, b.Node) })
-		x.use(o.To, placement.Usage{Pulling: 1, Weight: weight, MovesIn: 1})
+		x.addUsage(o.To, placement.Usage{Pulling: 1, Weight: weight, MovesIn: 1})
 	}
 	c.Moves = []placement.Move{m}
 }
 
-// whyHeld returns why the rules of the pool keep balance from moving c now, or "". x may be nil.
+// whyHeld returns why the rules of the pool keep the rebalancer from moving c now, or "". x may be nil.
 func (x *projection) whyHeld(c *placement.Chain) string {
 	if x == nil || len(c.Moves) > 0 {
 		return ""
 	}
-	return cmp.Or(x.facts.Paused, x.whyKept(c))
+	return cmp.Or(x.telemetry.Paused, x.whyKept(c))
 }
 
-// whyKept returns why balance leaves a chain with its owner whatever the scores, or "".
+// whyKept returns why the rebalancer leaves a chain with its owner whatever the scores, or "".
 func (x *projection) whyKept(c *placement.Chain) string {
 	switch owner := x.nodes[c.Holders[0].Node]; {
 	case owner.State != placement.NodeAlive:
@@ -229,34 +230,34 @@ func (x *projection) whyKept(c *placement.Chain) string {
 	return ""
 }
 
-func (x *projection) use(node NodeID, u placement.Usage) { x.usages[node] = x.usages[node].Add(u) }
+func (x *projection) addUsage(node NodeID, u placement.Usage) { x.usages[node] = x.usages[node].Add(u) }
 
-// pass prepares a pass over the projection. Without queues, it can only explain and place single chains.
-func (x *projection) pass(in Input, queues bool) *pass {
+// newPass prepares a pass over the projection. Without queues, it can only explain and place single chains.
+func (x *projection) newPass(in Input, queues bool) *pass {
 	in.View = &x.view
-	a := indexChains(&x.view, x.pool.ID, in.refusal(), queues)
+	index := indexChains(&x.view, x.pool.ID, in.scorerRefuse(), queues)
 	p := newPass(Input{
 		View: &x.view, Now: in.Now, Config: x.view.Config, Scorer: in.Scorer, Cursor: in.Cursor, Work: in.Work,
 		Watch: in.Watch,
-	}, a)
+	}, index)
 	p.pool = x
 	return p
 }
 
-// words returns a text of a pass with the workers called so.
-func (x *projection) words(text string) string {
+// workerText replaces "node" by "worker" wherever a text names a worker of the pool.
+func (x *projection) workerText(text string) string {
 	pool := string(x.pool.ID) + ":"
 	text = strings.ReplaceAll(text, "nodes "+pool, "workers "+pool)
 	return strings.ReplaceAll(text, "node "+pool, "worker "+pool)
 }
 
-// handOver turns the decision to move a copy into that to evict the chain.
-func (x *projection) handOver(d *placement.Decision) {
+// toHandOver turns a decision to move a copy into a hand-over between workers.
+func (x *projection) toHandOver(d *placement.Decision) {
 	d.Kind = placement.KindHandOver
 	d.Mode = ""
 	d.Source = ""
-	if x.forArrival(d) {
+	if x.isForArrival(d) {
 		d.Reason.Detail += "; no return ban, since a worker has arrived"
 	}
-	d.Reason.Detail = clipDetail(x.words(d.Reason.Detail))
+	d.Reason.Detail = clipDetail(x.workerText(d.Reason.Detail))
 }

@@ -145,7 +145,7 @@ func drawHolder(t *rapid.T, s *scene.Scene, c *placement.Chain, node placement.N
 	c.Moves = append(c.Moves, m)
 }
 
-// drawScorer draws no scorer, a table with arbitrary numbers, or the production scorer.
+// drawScorer draws no scorer, a table with arbitrary numbers, or the built-in scorer.
 func drawScorer(t *rapid.T, s *scene.Scene) scheduler.PlacementScorer {
 	switch rapid.IntRange(0, 3).Draw(t, "scorer") {
 	case 0:

@@ -225,7 +225,7 @@ func TestEvictAfter(t *testing.T) {
 }
 
 // O14: vacant chains go to holders that reach the floor, evenly. An owner below the floor hands over after
-// owner_cooldown if a holder is better by the gap, and balance does not give the chain back.
+// owner_cooldown if a holder is better by the gap, and the rebalancer does not give the chain back.
 func TestScoresChooseOwners(t *testing.T) {
 	f := newScoredFleet(t, 3)
 	f.create(placement.Spec{}, "c", 12, "n1", "n2", "n3")

@@ -63,7 +63,7 @@ func nameOf(scorer any, given string) string {
 
 // Steady reports whether the scores of the active scorer change only with the input of a
 // pass.
-func (r *Registry) Steady() bool { return steady(r.Current()) }
+func (r *Registry) Steady() bool { return isSteady(r.Current()) }
 
 // HasScorer reports whether a scorer is installed.
 func (r *Registry) HasScorer() bool { return r.slot.Load() != nil }

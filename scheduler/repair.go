@@ -12,23 +12,23 @@ import (
 // chains with one live copy, or that never had any.
 func (p *pass) repairStage() {
 	before := len(p.plan.Decisions)
-	for id := range after(&p.index.awaited, "") { // there are only a few
-		if p.filled() {
+	for id := range cycleAfter(&p.index.awaited, "") { // there are only a few
+		if p.isPlanFull() {
 			return
 		}
 		p.examine(id, p.examineRepair)
 	}
 	if len(p.plan.Decisions) > before {
-		p.awaited = len(p.plan.Decisions)
+		p.awaitedCount = len(p.plan.Decisions)
 	}
 	for kind := range repairKinds {
 		examined, at := 0, p.Cursor.Repair[kind]
 		if at.Live > 1 && kind != repairEmpty {
 			p.repairLastCopies(kind)
 		}
-		p.waits = 0
+		p.waitCount = 0
 		for next := range p.repairCandidates(kind, at.Live, at.Chain) {
-			if p.stop("", examined, p.index.repairCount(kind)) || p.waits >= waitsMax || p.repairsFull(kind) {
+			if p.mustStop("", examined, p.index.repairCount(kind)) || p.waitCount >= waitsMax || p.isRepairBudgetSpent(kind) {
 				p.plan.Next.Repair[kind] = at
 				break
 			}
@@ -39,10 +39,11 @@ func (p *pass) repairStage() {
 	}
 }
 
-// assignSupplied is what remains of the repair stage during a freeze.
+// assignSupplied is the repair stage during a freeze. It assigns copies only to chains whose lost content a client
+// is uploading again; see [placement.View.Supplied].
 func (p *pass) assignSupplied() {
-	for id := range after(&p.index.awaited, "") {
-		if p.filled() {
+	for id := range cycleAfter(&p.index.awaited, "") {
+		if p.isPlanFull() {
 			return
 		}
 		if p.view.Supplied(p.view.Chain(id)) {
@@ -51,32 +52,34 @@ func (p *pass) assignSupplied() {
 	}
 }
 
-// lastCopiesMax limits the chains that go before the cursor, since they may have no target.
+// lastCopiesMax limits the chains that repairLastCopies examines, because they may have no target and would delay
+// the rest.
 const lastCopiesMax = 100
 
-// repairLastCopies examines chains with one live copy that the cursor has passed. After a second
-// failure, they would otherwise wait for all repairs of the first.
+// repairLastCopies lets chains with a single live copy jump the queue. Suppose n1 has failed, and the cursor is
+// among the chains with two live copies. If n2 fails too, the chains that were on both nodes are behind the cursor,
+// and would otherwise wait for all the less urgent repairs.
 func (p *pass) repairLastCopies(kind repairKind) {
 	examined := 0
-	for id := range after(&p.index.repair[kind][1], "") {
-		if examined++; examined > lastCopiesMax || p.filled() || p.repairsFull(kind) {
+	for id := range cycleAfter(&p.index.repair[kind][1], "") {
+		if examined++; examined > lastCopiesMax || p.isPlanFull() || p.isRepairBudgetSpent(kind) {
 			return
 		}
 		p.examine(id, p.examineRepair)
 	}
 }
 
-// repairsFull reports whether the budgets allow no more repairs of that kind. Small and
+// isRepairBudgetSpent reports whether the budgets allow no more repairs of that kind. Small and
 // empty copies have budgets of their own, and may also use that of moves.
-func (p *pass) repairsFull(kind repairKind) bool {
-	if !p.spent(placement.CauseRepair) {
+func (p *pass) isRepairBudgetSpent(kind repairKind) bool {
+	if !p.isBudgetSpent(placement.CauseRepair) {
 		return false
 	}
 	switch kind {
 	case repairSmall:
-		return p.noNode("small", p.view.TakesSmall)
+		return p.noNodeTakes("small", p.view.TakesSmall)
 	case repairEmpty:
-		return p.noNode("empty", func(id placement.NodeID) bool { return p.view.Node(id).EmptyReady() })
+		return p.noNodeTakes("empty", func(id placement.NodeID) bool { return p.view.Node(id).EmptyReady() })
 	default:
 		return true
 	}
@@ -93,22 +96,22 @@ type repairCandidate struct {
 func (p *pass) repairCandidates(kind repairKind, live int, id placement.ChainID) iter.Seq[repairCandidate] {
 	sets := p.index.repair[kind][:]
 	if p.view.RepairPause != nil {
-		p.wake(p.view.RepairPause.Until)
+		p.wakeAt(p.view.RepairPause.Until)
 		sets = sets[:2]
 	}
 	live = min(live, len(sets)-1)
 	return func(yield func(repairCandidate) bool) {
-		going := true
+		more := true
 		visit := func(live int, id placement.ChainID) bool {
-			going = yield(repairCandidate{live, id})
-			return going
+			more = yield(repairCandidate{live, id})
+			return more
 		}
 		sets[live].Ascend(id, func(key placement.ChainID) bool { return key == id || visit(live, key) })
-		for i := 1; i < len(sets) && going; i++ {
+		for i := 1; i < len(sets) && more; i++ {
 			at := (live + i) % len(sets)
 			sets[at].Scan(func(key placement.ChainID) bool { return visit(at, key) })
 		}
-		if going {
+		if more {
 			sets[live].Scan(func(key placement.ChainID) bool { return key <= id && visit(live, key) })
 		}
 	}
@@ -118,12 +121,12 @@ func (p *pass) repairCandidates(kind repairKind, live int, id placement.ChainID)
 func (p *pass) examineRepair(c *placement.Chain) {
 	live := p.view.LiveCount(c)
 	if p.view.Missing(c) <= 0 || refillMove(c) != nil ||
-		!p.gate(GateRepairPause, !p.repairPaused(c, live), func() gateText { return p.pauseText(live) }) ||
+		!p.check(GateRepairPause, !p.repairPaused(c, live), func() checkText { return p.pauseText(live) }) ||
 		!p.mayAssign(c, live) {
 		return
 	}
-	w := targetQuery{cause: placement.CauseRepair}
-	to, score, ok := p.place(c, w, p.mayWait(c, live))
+	query := targetQuery{cause: placement.CauseRepair}
+	to, score, ok := p.place(c, query, p.mayWait(c, live))
 	if !ok {
 		return
 	}
@@ -142,23 +145,23 @@ func (p *pass) examineRefill(c *placement.Chain) {
 	if m == nil || p.view.Missing(c) <= 0 || !p.mayAssign(c, p.view.LiveCount(c)) {
 		return
 	}
-	p.r.reserveRefill(c, m, -1) // the refill may use the space that is reserved for it
-	d, ok := p.refill(c, m)
-	p.r.reserveRefill(c, m, 1)
-	if !p.gate(GateTarget, ok, func() gateText { return p.targetText(c, targetQuery{cause: placement.CauseRepair}) }) {
+	p.reserved.reserveRefill(c, m, -1) // the refill may use the space that is reserved for it
+	d, ok := p.refillDecision(c, m)
+	p.reserved.reserveRefill(c, m, 1)
+	if !p.check(GateTarget, ok, func() checkText { return p.targetText(c, targetQuery{cause: placement.CauseRepair}) }) {
 		p.wakeBackoffs(c)
 		return
 	}
 	p.decide(c, d)
 }
 
-func (p *pass) refill(c *placement.Chain, m *placement.Move) (placement.Decision, bool) {
+func (p *pass) refillDecision(c *placement.Chain, m *placement.Move) (placement.Decision, bool) {
 	d := placement.Decision{
 		Kind: placement.KindAssign, Cause: m.Cause, Move: m.ID, To: m.To, Source: p.source(c, ""), Mode: m.Mode,
 		ScoreFrom: m.ScoreFrom, ScoreTo: m.ScoreTo,
 		Reason: placement.Reason{Name: placement.ReasonRefill, Detail: fmt.Sprintf("node %s gave up its copy", m.From)},
 	}
-	recorded := p.admit(c, targetQuery{cause: m.Cause, from: m.From, booked: true}, m.To)
+	recorded := p.admit(c, targetQuery{cause: m.Cause, from: m.From, budgeted: true}, m.To)
 	if recorded.OK() {
 		return d, true
 	}
@@ -167,10 +170,10 @@ func (p *pass) refill(c *placement.Chain, m *placement.Move) (placement.Decision
 	}
 	d.Cause, d.Mode, d.ScoreFrom = placement.CauseRepair, placement.PlaceFirst, placement.NoScore
 	d.Reason = placement.Reason{Name: placement.ReasonBelowDesired, Detail: fmt.Sprintf("node %s gave up its copy, but %s", m.From, recorded.Detail)}
-	w := targetQuery{cause: placement.CauseRepair, avoid: m.From}
+	query := targetQuery{cause: placement.CauseRepair, avoid: m.From}
 	ok := false
-	if d.To, d.ScoreTo, ok = p.target(c, w); !ok {
-		d.To, d.ScoreTo, ok = m.From, p.score(c, m.From), p.admit(c, w, m.From).OK()
+	if d.To, d.ScoreTo, ok = p.pickTarget(c, query); !ok {
+		d.To, d.ScoreTo, ok = m.From, p.score(c, m.From), p.admit(c, query, m.From).OK()
 	}
 	return d, ok
 }
@@ -178,8 +181,8 @@ func (p *pass) refill(c *placement.Chain, m *placement.Move) (placement.Decision
 // mayAssign checks the conditions for another pulling copy of c.
 func (p *pass) mayAssign(c *placement.Chain, live int) bool {
 	return p.outOfQuarantine(c) &&
-		p.gate(GateSource, c.HasSource(live), func() gateText { return sourceText(c, live) }) &&
-		p.gate(GateCopies, !p.crowded(c), func() gateText { return p.copiesText(c) })
+		p.check(GateSource, c.HasSource(live), func() checkText { return sourceText(c, live) }) &&
+		p.check(GateCopies, !p.hasTooManyCopies(c), func() checkText { return p.copiesText(c) })
 }
 
 // repairPaused reports whether a repair pause applies to c.
@@ -187,14 +190,14 @@ func (p *pass) repairPaused(c *placement.Chain, live int) bool {
 	if !p.view.RepairPaused(c, live) {
 		return false
 	}
-	p.wake(p.view.RepairPause.Until)
+	p.wakeAt(p.view.RepairPause.Until)
 	return true
 }
 
 // outOfQuarantine checks that no quarantine keeps c from being copied.
 func (p *pass) outOfQuarantine(c *placement.Chain) bool {
-	quarantined := c.Quarantine != nil && p.cooling(c.Quarantine.Until)
-	return p.gate(GateQuarantine, !quarantined, func() gateText { return p.quarantineText(c) })
+	quarantined := c.Quarantine != nil && p.deferUntil(c.Quarantine.Until)
+	return p.check(GateQuarantine, !quarantined, func() checkText { return p.quarantineText(c) })
 }
 
 func (p *pass) repairReason(c *placement.Chain, live int) placement.Reason {
@@ -217,6 +220,6 @@ func refillMove(c *placement.Chain) *placement.Move {
 // wakeBackoffs requests passes for the times at which failed targets may be tried again.
 func (p *pass) wakeBackoffs(c *placement.Chain) {
 	for i := range c.Backoffs {
-		p.cooling(c.Backoffs[i].Until)
+		p.deferUntil(c.Backoffs[i].Until)
 	}
 }

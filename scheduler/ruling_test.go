@@ -138,7 +138,7 @@ func drawLeader(t *rapid.T, s *scene.Scene) *ledScene {
 	return l
 }
 
-// statusNames has the gates for which the status has a broader name.
+// statusNames has the checks for which the status has a broader name.
 var statusNames = map[string]string{
 	scheduler.GateRoom: "budget", scheduler.GateTarget: "gap", scheduler.GateCost: "gap",
 	scheduler.GateRestoreGuard: "desired", scheduler.GateCopies: "desired", scheduler.GateLeaving: "desired",

@@ -114,7 +114,7 @@ func (p *scoredPool) counts() (counts []int) {
 	return counts
 }
 
-// stopsAt returns the first gate of p-0 that fails, or "".
+// stopsAt returns the first check of p-0 that fails, or "".
 func (p *scoredPool) stopsAt() string {
 	e, _ := scheduler.ExplainInPool(p.input(), "p-0", "")
 	if i := slices.IndexFunc(e.Gates, func(g scheduler.Gate) bool { return !g.Pass }); i >= 0 {
@@ -140,7 +140,7 @@ func (r byRank) BestAlternative(_ scheduler.ChainID, exclude []scheduler.NodeID)
 	return "", 0, false
 }
 
-// A scorer that knows only the workers' names evicts by the gates for copies, and the explanation names the gate
+// A scorer that knows only the workers' names evicts by the checks for copies, and the explanation names the check
 // that stops it.
 func TestW18Gates(t *testing.T) {
 	scores := func(a, b float64) scheduler.PlacementScorer { return scheduler.FromSimple(byRank{{"b", b}, {"a", a}}) }
@@ -230,7 +230,7 @@ func TestW18SharedName(t *testing.T) {
 	}
 }
 
-// The production scorer gives each worker the share of its weight, by the chains' weights or measured loads, and
+// The built-in scorer gives each worker the share of its weight, by the chains' weights or measured loads, and
 // then moves nothing.
 func TestW18ProductionScorerComesToRest(t *testing.T) {
 	for _, measured := range []bool{false, true} {
@@ -262,7 +262,7 @@ func TestW18ProductionScorerComesToRest(t *testing.T) {
 	}
 }
 
-// A Custom, alone or with the production scorer, sees names and zones. What it refuses leaves in spite of the
+// A Custom, alone or with the built-in scorer, sees names and zones. What it refuses leaves in spite of the
 // floor, and is not placed there.
 func TestW18Custom(t *testing.T) {
 	custom := &scheduler.Custom{

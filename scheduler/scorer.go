@@ -40,12 +40,11 @@ type Traits struct {
 
 type refuseFunc = func(chain *placement.Chain, node *placement.Node) (reason string)
 
-// Scores are the scores of one pass. A score is in [0,1], and is rounded to millionths;
-// finite scores outside are clamped. NaN and ±Inf mean that the node has no score. A node reports both
-// as useless answers.
+// Scores are the scores of one pass. A score is in [0,1], and is rounded to millionths; finite scores outside are
+// clamped. NaN and ±Inf mean that the node has no score. The cluster reports both cases as faults of the scorer.
 type Scores interface {
 	// Score returns how good node is, or would be, for chain. ok is false if the node has
-	// no score; balance never moves a copy off such a node.
+	// no score; the rebalancer never moves a copy off such a node.
 	Score(chain placement.ChainID, node placement.NodeID) (score float64, ok bool)
 	// Choose returns the best node among those for which admit returns true. Scores are
 	// those after the copy on victim ("" = none) has moved there. ok is false if no node
@@ -54,23 +53,23 @@ type Scores interface {
 	// Worse reports whether the copy on a should move rather than the one on b, if both
 	// have the same score. If neither is worse, the one with the lower id moves.
 	Worse(chain placement.ChainID, a, b placement.NodeID) bool
-	// Axes returns the parts of a score in a fixed order, and the name of the one that
+	// Axes returns the components of a score in a fixed order, and the name of the one that
 	// limits it ("" = none).
-	Axes(chain placement.ChainID, node placement.NodeID) (axes []Axis, limiting string)
-	// Movable reports whether balance might move a copy of that class off node. If not,
-	// balance skips these copies, so a false result must be certain. The result may depend
-	// on nodes, facts, configuration and reservations, but not on a single chain.
+	Axes(chain placement.ChainID, node placement.NodeID) (components []Axis, limiting string)
+	// Movable reports whether the rebalancer might move a copy of that class off node. If not, the rebalancer skips
+	// these copies, so a false result must be certain. The result may depend on nodes, telemetry, configuration and
+	// reservations, but not on a single chain.
 	Movable(class *Class, node placement.NodeID) bool
 }
 
-// Axis is one part of a score.
+// Axis is one component of a score, such as load or health.
 type Axis struct {
 	Name  string
 	Value float64 // 0..1
 	Input string  // what the value was computed from, for display
 }
 
-// Names of axes that the planner knows. CustomAxis is that of a [Custom] scorer.
+// Names of the score components that the planner knows. CustomAxis is the score of a [Custom] scorer.
 const (
 	CustomAxis = "custom"
 	LoadAxis   = "load"
@@ -78,9 +77,9 @@ const (
 
 // Custom is a scorer made of the user's own functions. All fields are optional.
 //
-// Without another scorer, it replaces the production scorer: copies go to the nodes with
+// Without another scorer, it replaces the built-in scorer: copies go to the nodes with
 // the highest scores, and among these to the least loaded. To keep balancing load, space,
-// health and zones as well, combine it with the production scorer, see scorer.With.
+// health and zones as well, combine it with the built-in scorer, see scorer.With.
 //
 // In a pool that the scorer places, each node stands for a worker, and has its zone and labels.
 // [placement.Node.Name] returns the worker's name, and the chain's Spec.Pool is set.
@@ -163,11 +162,11 @@ func (s customScores) Axes(chain placement.ChainID, node placement.NodeID) ([]Ax
 	if !ok || !finite {
 		return nil, ""
 	}
-	axis, limiting := Axis{Name: CustomAxis, Value: score.Float()}, ""
+	component, limiting := Axis{Name: CustomAxis, Value: score.Float()}, ""
 	if s.Explain != nil {
-		axis.Input, limiting = s.Explain(c, n), CustomAxis
+		component.Input, limiting = s.Explain(c, n), CustomAxis
 	}
-	return []Axis{axis}, limiting
+	return []Axis{component}, limiting
 }
 
 // Movable returns true, because custom scores depend on the chain.

@@ -6,36 +6,38 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// While the loads of owned chains vary, hand-overs keep taking them from copy to copy. Where such a load is at
-// the moment then says little about where copies belong, however long the load itself has been averaged. So a
-// move for load must also pay if each copy takes an equal share of its chain's load, which no hand-over changes.
+// Most of an owned chain's load is on its owner, and while loads vary, hand-overs keep changing the owners. Suppose
+// n1 is busier than n2 only because it owns a hot chain at the moment. Copying data from n1 to n2 would be wasted
+// as soon as n1 hands that chain over. So a move for load must also help if each chain's load is shared equally
+// among its copies, a figure that no hand-over changes.
 
-// sharedLead is how much more the victim must have than the target with the copy, as in package scorer.
-const sharedLead = 0.04
+// loadMarginMin is the fraction by which the target's load after the move must stay below the source's load before
+// it. Package scorer has the same margin.
+const loadMarginMin = 0.04
 
-// shares returns by how much equal shares would raise the planned weight of each node, or nil if hand-overs have
-// no reason to go on.
-func (p *pass) shares() map[placement.NodeID]int64 {
+// equalShareDeltas returns how each node's planned load would change if every owned chain's load were shared
+// equally among its copies. It returns nil if loads are steady, or if no measured chain can be handed over.
+func (p *pass) equalShareDeltas() map[placement.NodeID]int64 {
 	if !p.sharesKnown && p.view.Loads.Variation > 0 && p.view.NodesOwn() {
-		p.shared = p.findShares()
+		p.shareDeltas = p.computeShareDeltas()
 	}
 	p.sharesKnown = true
-	return p.shared
+	return p.shareDeltas
 }
 
-func (p *pass) findShares() map[placement.NodeID]int64 {
+func (p *pass) computeShareDeltas() map[placement.NodeID]int64 {
 	more := map[placement.NodeID]int64{}
 	p.view.Loads.Chains.Ascend("", func(id placement.ChainID, average placement.Load) bool {
 		c := p.view.Chain(id)
 		if !c.Spec.Owned || c.Spec.Desired == 1 {
 			return true
 		}
-		for node := range planned(c) {
-			like := node
+		for node := range plannedNodes(c) {
+			weightFrom := node
 			if m := c.Rebalance(); m != nil && m.To == node && m.From == average.Owner {
-				like = m.From // an owner moves with its copy
+				weightFrom = m.From // an owner moves with its copy
 			}
-			more[node] += p.shareOf(c) - p.view.WeightOn(c, like)
+			more[node] += p.meanCopyWeight(c) - p.view.WeightOn(c, weightFrom)
 		}
 		return true
 	})
@@ -45,8 +47,8 @@ func (p *pass) findShares() map[placement.NodeID]int64 {
 	return more
 }
 
-// shareOf returns the mean weight of the copies of c.
-func (p *pass) shareOf(c *placement.Chain) int64 {
+// meanCopyWeight returns the mean weight of the copies of c.
+func (p *pass) meanCopyWeight(c *placement.Chain) int64 {
 	other := p.view.WeightOn(c, "")
 	if load, measured := p.view.Measured(c.ID); measured && c.Spec.Owned {
 		return other + p.view.Loads.OwnerWeight(load)/int64(c.Spec.Desired)
@@ -54,44 +56,47 @@ func (p *pass) shareOf(c *placement.Chain) int64 {
 	return other
 }
 
-// moveShare follows a move that the pass has opened.
-func (p *pass) moveShare(c *placement.Chain, from, to placement.NodeID) {
-	if p.shared != nil {
-		more := p.shareOf(c) - p.view.WeightOn(c, from)
-		p.shared[from] -= more
-		p.shared[to] += more
+// updateShareDeltas accounts for a newly opened move in the cached result of equalShareDeltas.
+func (p *pass) updateShareDeltas(c *placement.Chain, from, to placement.NodeID) {
+	if p.shareDeltas != nil {
+		more := p.meanCopyWeight(c) - p.view.WeightOn(c, from)
+		p.shareDeltas[from] -= more
+		p.shareDeltas[to] += more
 	}
 }
 
-// precedesHandOvers reports whether the copy need not wait for hand-overs, which level the load without copying.
-// They take only a moment, unless copies follow slow averages. Then a goal above level does not wait for them.
+// precedesHandOvers reports whether the copy may move without waiting for hand-overs, which even out the load
+// without copying data. Normally they take only a moment, so the copy waits for any that would help. If copies are
+// placed by long-term averages, the wait is longer, so a move for a higher-priority goal than even load goes ahead.
 func (r *ruling) precedesHandOvers() bool {
 	p := r.p
-	return !p.handOversHelp(r.from) || (p.averaged() && p.ranker != nil && p.ranker.Outranked(r.chain.ID, r.from, r.from))
+	return !p.handOversHelp(r.from) ||
+		(p.usesAverages() && p.goals != nil && p.goals.Outranked(r.chain.ID, r.from, r.from))
 }
 
-// outlastsHandOvers reports whether the move would still pay after the next hand-overs.
+// outlastsHandOvers reports whether the move would still even out the load after owners have changed. Moves for
+// other reasons than load always pass.
 func (r *ruling) outlastsHandOvers() bool {
 	p := r.p
-	more := p.shares()
-	if more == nil || r.limiting().Name != LoadAxis {
+	more := p.equalShareDeltas()
+	if more == nil || r.limitingComponent().Name != LoadAxis {
 		return true
 	}
-	size := sizes(p.view, p.index.nodes.open)
-	from := float64(p.r.Load(r.from)+more[r.from]) / size(r.from)
-	to := float64(p.r.Load(r.to)+more[r.to]+p.shareOf(r.chain)) / size(r.to)
-	return from-to > sharedLead*from
+	size := relativeCapacities(p.view, p.index.nodes.open)
+	from := float64(p.reserved.Load(r.from)+more[r.from]) / size(r.from)
+	to := float64(p.reserved.Load(r.to)+more[r.to]+p.meanCopyWeight(r.chain)) / size(r.to)
+	return from-to > loadMarginMin*from
 }
 
-func (r *ruling) lastingText() gateText {
+func (r *ruling) lastingText() checkText {
 	if r.p.pool != nil {
-		return gateText{text: whyStarting}
+		return checkText{text: whyStarting}
 	}
 	if r.to == "" {
 		text := fmt.Sprintf("node %s first hands over chains that it owns, which lowers its load without a copy", r.from)
-		return gateText{text: text, change: "these hand-overs are done"}
+		return checkText{text: text, change: "these hand-overs are done"}
 	}
 	text := fmt.Sprintf("node %s has more load than node %s only with the present owners, which hand-overs change",
 		r.from, r.to)
-	return gateText{text: text, change: "the loads of the owned chains become steady"}
+	return checkText{text: text, change: "the loads of the owned chains become steady"}
 }

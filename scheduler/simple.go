@@ -37,7 +37,7 @@ type Simple interface {
 }
 
 // FromSimple returns a scorer that asks s, or nil if s is nil. It is used instead of the
-// production scorer, so it alone decides about load and zones.
+// built-in scorer, so it alone decides about load and zones.
 //
 // The worst copy of a chain moves if it scores below the floor (by default 0.5), and the best
 // alternative scores higher by more than the gap (by default 0.2). A missing copy goes to the
@@ -75,9 +75,9 @@ type simpleScores struct {
 	simple Simple
 }
 
-// strangersMax is how many alternatives that are not in the cluster, such as removed nodes, one
+// unknownNodesMax is how many alternatives that are not in the cluster, such as removed nodes, one
 // choice can skip. A scorer could name such nodes forever.
-const strangersMax = 64
+const unknownNodesMax = 64
 
 // Choose asks for alternatives until one is admitted. The first answer usually is. If not, all
 // nodes that are not admitted are excluded at once, since there may be a thousand.
@@ -90,7 +90,7 @@ func (s simpleScores) Choose(chain ChainID, _ NodeID, above placement.Score, adm
 	for i := range c.Holders {
 		exclude = append(exclude, c.Holders[i].Node)
 	}
-	for try := range s.view.Nodes.Len() + strangersMax {
+	for try := range s.view.Nodes.Len() + unknownNodesMax {
 		node, value, ok := s.alternative(chain, exclude)
 		score, finite := placement.ScoreOf(value)
 		if !ok || slices.Contains(exclude, node) || finite && score <= above {

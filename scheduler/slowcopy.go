@@ -21,7 +21,7 @@ const (
 func (p *pass) tooSlow(c *placement.Chain, m *placement.Move) string {
 	if m.Phase != placement.MovePulling || m.Marked == placement.Never || c.Failures >= slowTriesMax ||
 		p.view.LiveCount(c) == 0 || p.view.Freeze != nil || p.view.RepairPause != nil {
-		return "" // its pace is unknown, or it could not begin again
+		return "" // the copy's speed is unknown, or it could not be restarted elsewhere
 	}
 	size, deadline := max(m.BytesTotal, p.view.SizeOf(c)), p.view.Config.MoveDeadline
 	waited := p.Now.Sub(c.Holder(m.To).Since)
@@ -31,14 +31,14 @@ func (p *pass) tooSlow(c *placement.Chain, m *placement.Move) string {
 	}
 	// The rates of nodes change without a revision, so those of the index may be old.
 	faster := pulls.FasterNodes(p.View, m.To, size, seconds)
-	if faster == nil || !p.hurries(c, m) {
+	if faster == nil || !p.mayRetarget(c, m) {
 		return ""
 	}
 	without := c.Clone()
 	without.Holders = slices.DeleteFunc(without.Holders, func(h placement.Holder) bool { return h.Node == m.To })
 	without.Moves = slices.DeleteFunc(without.Moves, func(other placement.Move) bool { return other.ID == m.ID })
-	w := targetQuery{cause: m.Cause, from: m.From, booked: true}
-	i := slices.IndexFunc(faster, func(id placement.NodeID) bool { return p.admit(without, w, id).OK() })
+	query := targetQuery{cause: m.Cause, from: m.From, budgeted: true}
+	i := slices.IndexFunc(faster, func(id placement.NodeID) bool { return p.admit(without, query, id).OK() })
 	if i < 0 {
 		return ""
 	}
@@ -46,8 +46,8 @@ func (p *pass) tooSlow(c *placement.Chain, m *placement.Move) string {
 		m.To, units.FormatSize(m.BytesDone), units.FormatSize(size), units.FormatDurationRough(waited), faster[i])
 }
 
-// secondsLeft estimates how long the copy of a move still needs. One that waits for its turn will be as fast as
-// those before it, and may wait as long again as it has.
+// secondsLeft estimates how long the copy of a move still needs. A copy that is still queued is assumed to run at
+// the node's recent rate, and to need at least as long as it has already waited.
 func (p *pass) secondsLeft(m *placement.Move, size int64, waited float64) float64 {
 	rate := p.View.Node(m.To).PullRate
 	switch {
@@ -61,15 +61,15 @@ func (p *pass) secondsLeft(m *placement.Move, size int64, waited float64) float6
 	return waited
 }
 
-// hurries reports whether a move matters more than its target. An operator's move goes where it was sent. The
-// rebalancer's move may take its time, unless a copy of the chain has to leave its node: that can only begin when
-// this move has ended (docs/internals/rules.md#s7).
-func (p *pass) hurries(c *placement.Chain, m *placement.Move) bool {
+// mayRetarget reports whether finishing a move soon matters more than keeping its target. An operator's move goes
+// where it was sent. The rebalancer's move may take its time, unless a copy of the chain has to leave its node:
+// that can only begin when this move has ended (docs/internals/rules.md#s7).
+func (p *pass) mayRetarget(c *placement.Chain, m *placement.Move) bool {
 	if m.Cause != placement.CauseBalance {
 		return m.Cause != placement.CauseForced
 	}
 	drain, constraint := p.index.mustMove(c)
-	return drain || constraint || p.ranker != nil && slices.ContainsFunc(c.Holders, func(h placement.Holder) bool {
-		return h.Phase == placement.Ready && p.ranker.Outranked(c.ID, h.Node, h.Node)
+	return drain || constraint || p.goals != nil && slices.ContainsFunc(c.Holders, func(h placement.Holder) bool {
+		return h.Phase == placement.Ready && p.goals.Outranked(c.ID, h.Node, h.Node)
 	})
 }

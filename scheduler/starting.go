@@ -4,35 +4,36 @@ import "slices"
 
 const whyStarting = "its owner is busier only because of chains that have just been started, and may yet fail or end"
 
-// weighStarting adds up the starting chains of each worker.
-func (x *projection) weighStarting() {
-	if x.facts == nil {
+// sumStartingLoad adds up, for each worker, the load of the chains that may yet fail to start.
+func (x *projection) sumStartingLoad() {
+	if x.telemetry == nil {
 		return
 	}
-	x.starting = map[NodeID]int64{}
-	for _, id := range x.facts.Starting {
+	x.startingLoad = map[NodeID]int64{}
+	for _, id := range x.telemetry.Starting {
 		if c, o := x.view.Chain(id), x.state.Owner(id); c != nil && !o.Vacant() {
-			x.starting[o.Node] += x.view.WeightOn(c, o.Node)
+			x.startingLoad[o.Node] += x.view.WeightOn(c, o.Node)
 		}
 	}
 }
 
-// paysWithoutStarting reports whether a move that levels a pool would also do so without the starting chains
-// (docs/internals/rules.md#w16). Other moves, such as those for a user's score, do not depend on these.
-func (r *ruling) paysWithoutStarting() bool {
+// helpsWithoutStarting reports whether a move that evens out a pool is still needed without the load of the chains
+// that may yet fail to start (docs/internals/rules.md#w16). Other moves, such as those for a user's score, always
+// pass.
+func (r *ruling) helpsWithoutStarting() bool {
 	p, x := r.p, r.p.pool
-	if x == nil || p.ranker == nil || x.starting[r.from] == 0 {
+	if x == nil || p.goals == nil || x.startingLoad[r.from] == 0 {
 		return true
 	}
 	if r.kind != evicting {
 		return false
 	}
-	if r.limiting().Goal() != GoalLevel || r.scoredBy() != "" {
+	if r.limitingComponent().Goal() != GoalLevel || r.scoredBy() != "" {
 		return true
 	}
 	fill := func(node NodeID, more int64) float64 {
-		return float64(p.r.Load(node)-x.starting[node]+more) / float64(p.view.Node(node).LoadCapacity)
+		return float64(p.reserved.Load(node)-x.startingLoad[node]+more) / float64(p.view.Node(node).LoadCapacity)
 	}
-	_, starting := slices.BinarySearch(x.facts.Starting, r.chain.ID)
+	_, starting := slices.BinarySearch(x.telemetry.Starting, r.chain.ID)
 	return !starting && fill(r.from, 0) > fill(r.to, p.view.WeightOn(r.chain, r.from))
 }

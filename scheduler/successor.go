@@ -9,9 +9,11 @@ import (
 // lagFunc is the type of [Input].Lag.
 type lagFunc = func(*placement.Chain, placement.NodeID) (lag time.Duration, fit bool)
 
-// within returns owned, but with -1 for the nodes whose copy of c is not fit to take over, or lags by more
-// than limit (docs/internals/rules.md#r5).
-func within(c *placement.Chain, lag lagFunc, limit time.Duration, owned func(*placement.Node) int) func(*placement.Node) int {
+// withLagLimit wraps a function that rates possible owners. The wrapper returns -1, which excludes a node, if the
+// node's replica is not fit to take over or lags by more than limit (docs/internals/rules.md#r5).
+func withLagLimit(
+	c *placement.Chain, lag lagFunc, limit time.Duration, owned func(*placement.Node) int,
+) func(*placement.Node) int {
 	return func(n *placement.Node) int {
 		if !lagsAtMost(c, n.ID, lag, limit) {
 			return -1
@@ -29,14 +31,15 @@ func lagsAtMost(c *placement.Chain, node NodeID, lag lagFunc, limit time.Duratio
 }
 
 // successor is [placement.View.Successor] for an owner that has to go. Clients wait until the successor of
-// a primary has caught up, so of the sound nodes it prefers those that lag least.
+// a primary has caught up, so among healthy, eligible nodes it prefers those that lag least.
 func successor(v *placement.View, c *placement.Chain, lag lagFunc, owned func(*placement.Node) int) *placement.Node {
 	if c.Spec.Acks != nil {
 		for _, limit := range [...]time.Duration{0, placement.LagSmall / 4} {
-			if n := v.Successor(c, within(c, lag, limit, owned)); n != nil && !n.Impaired() && n.Eligibility == placement.Eligible {
+			if n := v.Successor(c, withLagLimit(c, lag, limit, owned)); n != nil && !n.Impaired() &&
+				n.Eligibility == placement.Eligible {
 				return n
 			}
 		}
 	}
-	return v.Successor(c, within(c, lag, placement.LagSmall, owned))
+	return v.Successor(c, withLagLimit(c, lag, placement.LagSmall, owned))
 }

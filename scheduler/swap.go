@@ -14,32 +14,32 @@ const (
 	swapTriesMax  = 16 // swaps to check in full
 )
 
-// swapBansMax ends swaps that ordinary moves undo: a chain that has more return bans, expired or
-// not, begins no swap. Each move of balance leaves at least one.
+// swapBansMax stops a cycle in which ordinary moves keep undoing a swap. Each move of the rebalancer leaves a
+// return ban, and a chain with more bans than this, expired or not, starts no swap.
 const swapBansMax = 4
 
-func restless(c *placement.Chain) bool { return len(c.ReturnBans) > swapBansMax }
+func hasMovedOften(c *placement.Chain) bool { return len(c.ReturnBans) > swapBansMax }
 
-// swap exchanges two copies between two nodes. Balance calls it when all else is at rest.
+// swap exchanges two copies between two nodes. The rebalancer tries this only when no other move is open or planned.
 //
 // The first copy moves although that alone makes things worse. The second then follows by the
 // ordinary rules: in the same pass if there is room, else once the first has left.
 func (p *pass) swap() {
 	tries := 0
-	p.ranker.Swaps(p.candidatesOn(true), func(first, second *placement.Chain, from, to NodeID, value float64) bool {
+	p.goals.Swaps(p.candidatesOn(true), func(first, second *placement.Chain, from, to NodeID, value float64) bool {
 		score, _ := placement.ScoreOf(value)
 		r := p.rule(proposal{
 			kind: swapping, chain: first, from: from, to: to, score: score,
-			query: targetQuery{fresh: true}, partner: second.ID,
+			query: targetQuery{noReturn: true}, partner: second.ID,
 		})
-		if restless(first) || !r.due() {
+		if hasMovedOften(first) || !r.isAllowedAfterWait() {
 			return false
 		}
 		tries++
 		if !p.wouldFollow(first, second, from, to) || !r.evict() {
 			return tries >= swapTriesMax
 		}
-		p.waive(second, to)
+		p.waiveWait(second, to)
 		p.wakeTimers(second)
 		r = p.rule(proposal{kind: following, chain: second})
 		r.evict()
@@ -47,26 +47,25 @@ func (p *pass) swap() {
 	})
 }
 
-// upsize moves a copy that alone overloads its node to a larger one, and makes room there if
-// necessary. Ordinary moves then level the two nodes. It comes before them, so that they do not take
-// the room.
-func (p *pass) upsize() {
-	p.ranker.Outsized(p.candidatesOn(false), func(c *placement.Chain, from, to NodeID, value float64) bool {
-		if p.touched[c.ID] || restless(c) {
+// moveToLargerNode moves a copy that alone overloads its node to a larger node, and makes room there if necessary.
+// Ordinary moves then even out the two nodes. It runs before the ordinary moves, so that they do not take the room.
+func (p *pass) moveToLargerNode() {
+	p.goals.Outsized(p.candidatesOn(false), func(c *placement.Chain, from, to NodeID, value float64) bool {
+		if p.decided[c.ID] || hasMovedOften(c) {
 			return false
 		}
 		score, _ := placement.ScoreOf(value)
-		m := proposal{kind: upsizing, chain: c, from: from, to: to, score: score, query: targetQuery{fresh: true}}
+		m := proposal{kind: toLargerNode, chain: c, from: from, to: to, score: score, query: targetQuery{noReturn: true}}
 		r := p.rule(m)
-		if r.failed == GateTarget { // it may lack only room or budget
-			m.query = targetQuery{fresh: true, later: true, booked: true}
+		if r.failed == GateTarget { // the target may lack only room or budget
+			m.query = targetQuery{noReturn: true, ignoreRoom: true, budgeted: true}
 			r = p.rule(m)
-			return r.heed() && p.clear(c, to)
+			return r.allowOrDefer() && p.freeRoomOn(c, to)
 		}
-		if r.failed == "" && r.since != placement.Never {
-			for _, other := range p.evictable(to) {
-				if !p.isLow(other, to) { // else it has a reason of its own, which must last
-					p.waive(other, to)
+		if r.failed == "" && r.waitingSince != placement.Never {
+			for _, other := range p.evictableChains(to) {
+				if !p.isCopyBelowFloor(other, to) { // a copy that is already below the floor keeps its own wait
+					p.waiveWait(other, to)
 				}
 			}
 		}
@@ -74,20 +73,20 @@ func (p *pass) upsize() {
 	})
 }
 
-// candidatesOn returns a cached [pass.variety].
+// candidatesOn returns a cached [pass.sampleChains].
 func (p *pass) candidatesOn(movable bool) func(placement.NodeID) []*placement.Chain {
 	cache := map[placement.NodeID][]*placement.Chain{}
 	return func(node placement.NodeID) []*placement.Chain {
 		if _, known := cache[node]; !known {
-			cache[node] = p.variety(node, movable)
+			cache[node] = p.sampleChains(node, movable)
 		}
 		return cache[node]
 	}
 }
 
-// variety returns chains on node that are as different from each other as possible, the heaviest
-// included. If movable is true, balance may move them now.
-func (p *pass) variety(node placement.NodeID, movable bool) []*placement.Chain {
+// sampleChains returns chains on node that differ as much as possible in their use of resources, the heaviest
+// included. If movable is true, it returns only chains that the rebalancer may move now.
+func (p *pass) sampleChains(node placement.NodeID, movable bool) []*placement.Chain {
 	s := p.index.copiesOn[node]
 	if s == nil || p.view.Node(node).Absent() {
 		return nil
@@ -104,22 +103,23 @@ func (p *pass) variety(node placement.NodeID, movable bool) []*placement.Chain {
 	var list []*placement.Chain
 	n := min(len(groups), swapCopiesMax)
 	for i := range n {
-		looks, wanted := 0, swapCopiesMax/n
+		looked, wanted := 0, swapCopiesMax/n
 		groups[(i+1)*len(groups)/n-1].chains.Scan(func(id placement.ChainID) bool {
-			if c := p.view.Chain(id); !movable || p.held(swapping, c) == "" {
+			if c := p.view.Chain(id); !movable || p.whyHeld(swapping, c) == "" {
 				list, wanted = append(list, c), wanted-1
 			}
-			looks++
-			return wanted > 0 && looks < swapLooksMax
+			looked++
+			return wanted > 0 && looked < swapLooksMax
 		})
 	}
 	return list
 }
 
-// wouldFollow reports whether balance would move second away once first has come.
+// wouldFollow reports whether the rebalancer would complete a swap: once the first chain has arrived on the target,
+// the rule must move the second chain off that node.
 func (p *pass) wouldFollow(first, second *placement.Chain, from, to placement.NodeID) bool {
-	p.r.shift(first, from, to, 1)
-	defer p.r.shift(first, from, to, -1)
-	r := p.rule(proposal{kind: following, chain: second, query: targetQuery{fresh: true}})
+	p.reserved.moveCopy(first, from, to, 1)
+	defer p.reserved.moveCopy(first, from, to, -1)
+	r := p.rule(proposal{kind: following, chain: second, query: targetQuery{noReturn: true}})
 	return r.from == to && (r.failed == "" || r.failed == GateRoom)
 }

@@ -6,9 +6,9 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// unreplicated returns what c would lose with its primary, or "". Balance leaves such a chain alone, as if it were
-// pinned (docs/internals/rules.md#r5).
-func (p *pass) unreplicated(c *placement.Chain) string {
+// unreplicatedData describes the data that a database's primary does not replicate, or returns "". The rebalancer
+// leaves such a database alone, as if it were pinned (docs/internals/rules.md#r5).
+func (p *pass) unreplicatedData(c *placement.Chain) string {
 	if c.Spec.Acks == nil || p.Unreplicated == nil {
 		return ""
 	}
@@ -19,9 +19,9 @@ func (p *pass) unreplicated(c *placement.Chain) string {
 	return p.Unreplicated(c.ID, o.Node)
 }
 
-func (r *ruling) unreplicatedText() gateText {
-	id, what := r.chain.ID, r.p.unreplicated(r.chain)
-	return gateText{
+func (r *ruling) unreplicatedText() checkText {
+	id, what := r.chain.ID, r.p.unreplicatedData(r.chain)
+	return checkText{
 		text: fmt.Sprintf("balance leaves the chain alone, because the primary on node %s has what is not "+
 			"replicated: %s", r.p.view.Owner(id).Node, what),
 		value: what, limit: "nothing",
@@ -29,12 +29,12 @@ func (r *ruling) unreplicatedText() gateText {
 	}
 }
 
-// whyPrimaryStays returns why a move of balance must not take the copy of the primary after all, or "".
+// whyPrimaryStays returns why an open balance move off a primary must be canceled, or "".
 func (p *pass) whyPrimaryStays(c *placement.Chain, m *placement.Move) string {
 	if m.Cause != placement.CauseBalance || !p.view.Owns(c.ID, m.From) {
 		return ""
 	}
-	what := p.unreplicated(c)
+	what := p.unreplicatedData(c)
 	if what == "" {
 		return ""
 	}

@@ -27,8 +27,8 @@ var curves = map[string]func(x []float64) float64{
 // slopeAt returns the score of a node with that share of the mean load, in per cent, beside one that
 // has the mean.
 func slopeAt(percent float64) float64 {
-	l := levels{resources: []resource{{mean: 100, scale: 1 / (100 * band)}}}
-	return scoreOf(l.slope(&node{gauges: []gauge{{use: int64(percent), per: 1}}}, 0, 0))
+	l := resourceTable{resources: []resource{{mean: 100, scale: 1 / (100 * band)}}}
+	return scoreOf(l.slope(&node{gauges: []gauge{{use: int64(percent), perUnit: 1}}}, 0, 0))
 }
 
 // Each case in testdata/curves describes an axis and plots it over some points.
@@ -76,9 +76,9 @@ func TestAxesFallWithTrouble(t *testing.T) {
 // Otherwise moves could go round in circles.
 func TestPriceIsAPotential(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		l, use := levels{resources: []resource{{mean: 1000, scale: 1 / (1000 * band)}}}, rapid.Int64Range(0, 1500)
+		l, use := resourceTable{resources: []resource{{mean: 1000, scale: 1 / (1000 * band)}}}, rapid.Int64Range(0, 1500)
 		rise := func(from, to int64) float64 {
-			return float64(to-from) * l.slope(&node{gauges: []gauge{{use: from, per: 1}}}, 0, float64(to-from))
+			return float64(to-from) * l.slope(&node{gauges: []gauge{{use: from, perUnit: 1}}}, 0, float64(to-from))
 		}
 		a, b, c := use.Draw(t, "a"), use.Draw(t, "b"), use.Draw(t, "c")
 		if round := rise(a, b) + rise(b, c) + rise(c, a); math.Abs(round) > 1e-6 {

@@ -1,4 +1,4 @@
-// Package scorer implements the production [scheduler.PlacementScorer].
+// Package scorer implements the built-in [scheduler.PlacementScorer].
 //
 // It takes a copy off its node, and compares all nodes that could hold it, its own included.
 // Goals are ranked, and the first difference decides (docs/internals/rules.md#s23):
@@ -8,7 +8,7 @@
 //  3. Racks: the same for the rack.
 //  4. Fitness: the disk is not full; weight, health, round trip, pushed and custom scores reach the floor.
 //  5. Wishes: colocation, then anti-affinity.
-//  6. Level: the lowest price for the load, bytes and named resources that the copy takes
+//  6. Even load (the goal "level"): the lowest price for the load, bytes and named resources that the copy takes
 //     (docs/internals/rules.md#s22). A missed preference adds to the price.
 //
 // The best node scores 1, whatever goals it misses. A node that only has a higher price scores
@@ -22,7 +22,7 @@
 // To add a score of your own, use [With]. Do not wrap the [scheduler.Scores] that [Scorer.Bind] returns: the planner
 // looks for further methods on them. Behind a wrapper, it silently stops swapping copies and making room for them.
 //
-// The prefilter reports, from the nodes alone, whether balance might move any copy of a class off
+// The prefilter reports, from the nodes alone, whether the rebalancer might move any copy of a class off
 // a node, and then whether it might move any of a group of similar ones. So a pass over a
 // balanced cluster of a million chains examines no chain.
 package scorer

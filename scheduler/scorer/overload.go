@@ -2,19 +2,20 @@ package scorer
 
 import "github.com/holdfast-cluster/holdfast/placement"
 
-// healthFor returns the health of n as it counts for a copy (docs/internals/rules.md#s36).
+// healthFor returns the node's health as it counts for one copy (docs/internals/rules.md#s36).
 //
-// For a copy that is there, poor health does not count while the node waits for the effect of a relief, or if
-// the trouble may have come with the chain. All other reasons to move the copy remain. For a copy that would come,
-// a node that has not recovered from an overload is just below the floor, and one that crawls counts as slow.
+// For a copy that the node holds, poor health is ignored while the node waits for the effect of earlier evictions,
+// or if the chain itself may have caused the overload. All other reasons to move the copy remain. As a target, a
+// node that has not recovered from an overload is at best just below the floor, and a node that copies slowly
+// counts as slow.
 func (n *node) healthFor(held, suspect bool, floor placement.Score) float64 {
 	switch {
-	case held && (n.waits || suspect):
+	case held && (n.awaitsRelief || suspect):
 		return 1
 	case held:
 		return n.health
-	case n.crawls:
-		return min(n.health, slow)
+	case n.copiesSlowly:
+		return min(n.health, slowHealth)
 	case n.overloaded:
 		return min(n.health, justBelow(floor))
 	}
@@ -23,12 +24,12 @@ func (n *node) healthFor(held, suspect bool, floor placement.Score) float64 {
 
 func justBelow(floor placement.Score) float64 { return 0.9 * floor.Float() }
 
-// healthOn returns the health of node i for the copy. A node that rests takes the copies of another overloaded
-// one only if no other node can.
-func (s *subject) healthOn(i int) float64 {
+// healthOn returns the health of node i for the copy. A node that has recently given up copies takes those of
+// another overloaded node only if no other node can.
+func (s *scoredCopy) healthOn(i int) float64 {
 	c, n := &s.current, &s.nodes[i]
 	health := n.healthFor(c.holds(i), c.suspect, c.floor)
-	if n.rests && !c.holds(i) && s.victim != none && s.nodes[s.victim].health < c.floor.Float() {
+	if n.resting && !c.holds(i) && s.victim != none && s.nodes[s.victim].health < c.floor.Float() {
 		return min(health, justBelow(c.floor))
 	}
 	return health

@@ -7,19 +7,19 @@ import (
 )
 
 // pushedScore returns the pushed score of node i for the current chain.
-func (b *bound) pushedScore(i int) placement.Score {
+func (b *passScores) pushedScore(i int) placement.Score {
 	n := &b.nodes[i]
 	switch {
 	case b.pushed.Specific():
-		return b.current.opinions.Of(n.Node, b.current.holds(i)).Score
+		return b.current.pushedRows.Of(n.Node, b.current.holds(i)).Score
 	case n.pushed.Held != n.pushed.New && b.current.holds(i):
 		return n.pushed.Held
 	}
 	return n.pushed.New
 }
 
-// warm reports whether the scores of users keep load balance from moving the copy to node i.
-func (s *subject) warm(i int) bool {
+// isHeldByScores reports whether the scores of users keep load balance from moving the copy to node i.
+func (s *scoredCopy) isHeldByScores(i int) bool {
 	if !relief.Paced(s.view) {
 		return false
 	}
@@ -28,7 +28,7 @@ func (s *subject) warm(i int) bool {
 }
 
 // refill describes a move of the copy to node i for load balance.
-func (s *subject) refill(i int) relief.Refill {
+func (s *scoredCopy) refill(i int) relief.Refill {
 	n := &s.nodes[i]
 	from, _ := s.customScore(&s.nodes[s.victim])
 	to, known := s.customScore(n)
@@ -40,10 +40,10 @@ func (s *subject) refill(i int) relief.Refill {
 	if s.current.preferences.missed(i) >= s.here.unpreferred { // a preferred node never has enough
 		r.Fill = 1
 		for _, x := range s.demand.needs {
-			r.Fill = min(r.Fill, 1+band*s.resources[x.k].level(&n.gauges[x.k]))
+			r.Fill = min(r.Fill, 1+band*s.resources[x.index].deviation(&n.gauges[x.index]))
 		}
 	}
-	if pushed := s.pushedScore(i); pushed != scoring.Missing || !s.current.opinions.Omit(n.Node) {
+	if pushed := s.pushedScore(i); pushed != scoring.Missing || !s.current.pushedRows.Omit(n.Node) {
 		r.ToScore = min(r.ToScore, pushed)
 	} else if !known {
 		r.ToScore = placement.NoScore
@@ -51,21 +51,21 @@ func (s *subject) refill(i int) relief.Refill {
 	return r
 }
 
-// Withheld returns the hold because of which the copy of chain on from does not move to a better node, and its end.
-func (b *bound) Withheld(chain placement.ChainID, from, to placement.NodeID) (relief.Hold, placement.Time) {
+// Withheld returns the hold that keeps the chain's copy from moving to a better node, and when that hold ends.
+func (b *passScores) Withheld(chain placement.ChainID, from, to placement.NodeID) (relief.Hold, placement.Time) {
 	s, i := b.copyOf(chain, from), b.index(to)
-	o := s.offer(i)
+	o := s.rateNode(i)
 	switch {
-	case s.leaves || !s.takesCopy(i) || millionths(s.against(&s.here, &o)) >= s.current.floor || !s.misleads(&o):
+	case s.needsNode || !s.canTakeCopy(i) || millionths(s.against(&s.here, &o)) >= s.current.floor || !s.wouldNotLast(&o):
 		return relief.NotHeld, placement.Never
-	case b.nodes[i].rests:
+	case b.nodes[i].resting:
 		return relief.Resting, relief.RestsUntil(b.view, b.nodes[i].Node)
 	}
 	return s.refill(i).Hold(b.view)
 }
 
 // Fitness returns how fit a node is for a chain, whatever the other nodes are like.
-func (b *bound) Fitness(chain placement.ChainID, node placement.NodeID) placement.Score {
+func (b *passScores) Fitness(chain placement.ChainID, node placement.NodeID) placement.Score {
 	i := b.index(node)
 	if i == none || !b.setChain(chain) {
 		return placement.NoScore
@@ -74,16 +74,17 @@ func (b *bound) Fitness(chain placement.ChainID, node placement.NodeID) placemen
 	return millionths(b.fitnessWith(i, b.nodes[i].healthFor(c.holds(i), c.suspect, c.floor)))
 }
 
-// ScoredBy reports whether the copy of chain on node has a better node only because a user's score is low. source is
-// that of the score, or "" if it is the custom one. A health that is lower still is the reason instead.
-func (b *bound) ScoredBy(chain placement.ChainID, node placement.NodeID) (source string, ok bool) {
+// ScoredBy reports whether the copy of chain on node has a better node only because a user's score is low. source
+// names who pushed that score, or is "" for the custom score. ok is false if the node's health is even lower than
+// the user's score.
+func (b *passScores) ScoredBy(chain placement.ChainID, node placement.NodeID) (source string, ok bool) {
 	s := b.copyOf(chain, node)
 	c, n := &b.current, &b.nodes[s.victim]
-	pushed := c.opinions.Of(n.Node, true)
+	pushed := c.pushedRows.Of(n.Node, true)
 	custom, _ := b.customScore(n)
 	fitOtherwise := millionths(b.fitness(c.preferences, s.victim, true, 1)) >= c.floor
 	lowest := min(custom, pushed.Score.Float()) <= s.healthOn(s.victim)
-	if !fitOtherwise || !lowest || s.here.ranks.differs(&s.baseline().ranks) != rankFitness {
+	if !fitOtherwise || !lowest || s.here.ranks.firstDifference(&s.baseline().ranks) != rankFitness {
 		return "", false
 	}
 	if custom < pushed.Score.Float() {
@@ -94,7 +95,7 @@ func (b *bound) ScoredBy(chain placement.ChainID, node placement.NodeID) (source
 
 // OwnerScore returns the scores of users as they count for owners: the lower of the custom and the pushed score.
 // It returns nil if there are none.
-func (b *bound) OwnerScore() func(*placement.Chain, *placement.Node) (placement.Score, bool) {
+func (b *passScores) OwnerScore() func(*placement.Chain, *placement.Node) (placement.Score, bool) {
 	pushed := b.pushed.OwnerScore(b.view)
 	if b.custom.Score == nil {
 		return pushed

@@ -2,10 +2,10 @@ package scorer
 
 import "github.com/holdfast-cluster/holdfast/placement"
 
-// domain is where a node stands: indexes of its zone and rack.
+// domain is a node's failure domain: the indexes of its zone and rack.
 type domain struct {
 	zone, rack int
-	racked     bool // the node names its rack
+	hasRack    bool // the node names its rack
 }
 
 // noZone is the zone of the nodes that name none.
@@ -13,9 +13,9 @@ const noZone = 0
 
 // domains has the zones and racks of a cluster.
 type domains struct {
-	zones     int                  // with a name
-	known     map[[2]string]domain // by the names of zone and rack
-	zonedMost bool                 // most open nodes name their zone
+	zones        int                  // number of named zones
+	known        map[[2]string]domain // by the names of zone and rack
+	mostHaveZone bool                 // most open nodes name their zone
 }
 
 // domainOf returns the domain with those names, and adds it if it is new.
@@ -31,7 +31,7 @@ func (d *domains) domainOf(zoneName, rack string) domain {
 		d.zones++
 		x = domain{zone: d.zones}
 	default:
-		x = domain{zone: d.domainOf(zoneName, "").zone, racked: true}
+		x = domain{zone: d.domainOf(zoneName, "").zone, hasRack: true}
 	}
 	x.rack = len(d.known)
 	d.known[[2]string{zoneName, rack}] = x
@@ -47,10 +47,11 @@ type spread struct {
 
 // set computes the spread for a chain with those other copies.
 //
-// A node without a zone may be in any. Where such nodes are the exception, a copy there counts like
-// the last one of an even spread, so they get their share of the copies, but not one of every chain.
-// Otherwise it shares a zone with no other node, and a node without a rack shares no rack. Only isolation needs
-// proof, so it counts nodes without a zone as one zone, and those of a zone without a rack as one rack.
+// A node without a zone could be in any zone. If most nodes have a zone, such a node ranks like the zone that gets
+// the last copy of an evenly spread chain. So these nodes get their share of the copies, but not a copy of every
+// chain. Otherwise such a node shares a zone with no other node, and a node without a rack shares no rack. Only
+// isolation needs proof, so it counts nodes without a zone as one zone, and those of a zone without a rack as one
+// rack.
 func (s *spread) set(d *domains, spec *placement.Spec, others []domain) {
 	how, perZone, isolate := spec.Spread, spec.MaxPerZone, spec.Isolate
 	s.inZone, s.others = append(s.inZone[:0], make([]int32, d.zones+1)...), s.others[:0]
@@ -64,7 +65,7 @@ func (s *spread) set(d *domains, spec *placement.Spec, others []domain) {
 		s.inZone[o.zone]++
 	}
 	if isolate != placement.IsolateZone {
-		if s.inZone[noZone] = 0; d.zonedMost {
+		if s.inZone[noZone] = 0; d.mostHaveZone {
 			s.inZone[noZone] = int32((spec.Desired - 1) / d.zones) //nolint:gosec // at most DesiredMax
 		}
 	}
@@ -73,10 +74,10 @@ func (s *spread) set(d *domains, spec *placement.Spec, others []domain) {
 	}
 }
 
-// on returns the ranks of zone and rack of a copy on n.
-func (s *spread) on(n *node) ranks {
+// ranksOn returns the zone rank and the rack rank that the copy would have on a node.
+func (s *spread) ranksOn(n *node) ranks {
 	r := ranks{rankZone: s.inZone[n.zone]}
-	if n.racked || s.unnamed {
+	if n.hasRack || s.unnamed {
 		for _, o := range s.others {
 			if o.rack == n.rack {
 				r[rankRack]++

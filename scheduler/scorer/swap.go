@@ -10,9 +10,9 @@ import (
 
 // A swap costs two moves, so it must be worth more than one.
 const (
-	swapHeat    = 1.08 // of the hot node
-	swapLead    = 2    // guards by which it exceeds the other
-	swapSizeMin = 0.02 // share of a node that changes sides
+	swapPeakUseMin = 1.08 // the peakUse that the busier node must exceed
+	swapLead       = 2    // how far that node must be above the other one, in units of leadMin
+	swapSizeMin    = 0.02 // share of a node that changes sides
 )
 
 // swapWork limits the search, in pairs of copies. One hot node gets an eighth.
@@ -21,7 +21,7 @@ const swapWork = 80_000
 // exchange is a swap between two nodes.
 type exchange struct {
 	out, in      swappable
-	fall, excess float64 // of the potential: in all, and relative to what changes sides
+	gain, excess float64 // how much the potential falls: in total, and per net size moved
 }
 
 // swappable is a copy that may be swapped.
@@ -31,22 +31,26 @@ type swappable struct {
 	takes amounts
 }
 
-// hotter returns the open nodes whose heat is above limit, the hottest first.
-func (b *bound) hotter(limit float64) []int {
-	heat := func(i int) float64 { h, _ := b.heat(&b.nodes[i]); return h }
+// nodesAbove returns the open nodes whose peakUse is above limit, the busiest first.
+func (b *passScores) nodesAbove(limit float64) []int {
+	heat := func(i int) float64 { h, _ := b.peakUse(&b.nodes[i]); return h }
 	list := slices.DeleteFunc(slices.Clone(b.open), func(i int) bool { return heat(i) <= limit })
 	slices.SortStableFunc(list, func(i, j int) int { return cmp.Compare(heat(j), heat(i)) })
 	return list
 }
 
-// Swaps calls try with the exchanges that lower the potential and cost no higher goal: those of the
-// hottest node first, and then the best. Either copy may be the one that has room to go first.
-func (b *bound) Swaps(copies func(placement.NodeID) []*placement.Chain, try func(first, second *placement.Chain, from, to placement.NodeID, score float64) bool) {
+// Swaps calls try with the swaps that make the load more even, and harm no higher-priority goal. It begins with the
+// busiest node, and with that node's best swap. Each swap is tried in both orders, because perhaps only one of the
+// copies has room to go first.
+func (b *passScores) Swaps(
+	copies func(placement.NodeID) []*placement.Chain,
+	try func(first, second *placement.Chain, from, to placement.NodeID, score float64) bool,
+) {
 	b.refresh()
 	work := 0
-	for _, hot := range b.hotter(swapHeat) {
-		found, spent := b.exchanges(hot, copies)
-		slices.SortStableFunc(found, func(x, y exchange) int { return cmp.Compare(y.fall, x.fall) })
+	for _, hot := range b.nodesAbove(swapPeakUseMin) {
+		found, spent := b.findSwaps(hot, copies)
+		slices.SortStableFunc(found, func(x, y exchange) int { return cmp.Compare(y.gain, x.gain) })
 		for _, x := range found {
 			from, to, score := x.out.on.ID, x.in.on.ID, scoreOf(x.excess)
 			if try(x.out.chain, x.in.chain, from, to, score) || try(x.in.chain, x.out.chain, to, from, score) {
@@ -59,13 +63,13 @@ func (b *bound) Swaps(copies func(placement.NodeID) []*placement.Chain, try func
 	}
 }
 
-// exchanges returns good exchanges between hot and the coldest nodes. Copies of a chain that has
-// several can rarely leave their zone, so nodes in it come first.
-func (b *bound) exchanges(hot int, copies func(placement.NodeID) []*placement.Chain) (found []exchange, work int) {
+// findSwaps returns good swaps between a busy node and the least used nodes. Nodes in the same zone come first,
+// because a copy of a chain with several copies can rarely leave its zone.
+func (b *passScores) findSwaps(hot int, copies func(placement.NodeID) []*placement.Chain) (found []exchange, work int) {
 	n := &b.nodes[hot]
-	_, k := b.heat(n)
+	_, k := b.peakUse(n)
 	partners := slices.DeleteFunc(slices.Clone(b.open), func(i int) bool {
-		return b.nodes[i].gauges[k].per == 0 || b.lead(n, &b.nodes[i], k, 0) < swapLead
+		return b.nodes[i].gauges[k].perUnit == 0 || b.lead(n, &b.nodes[i], k, 0) < swapLead
 	})
 	order := func(i int) float64 {
 		if b.nodes[i].zone == n.zone {
@@ -77,7 +81,7 @@ func (b *bound) exchanges(hot int, copies func(placement.NodeID) []*placement.Ch
 	mayGo := func(from, to int) (list []swappable) {
 		for _, c := range copies(b.nodes[from].ID) {
 			if work += 20; b.keepsGoals(c, from, to) {
-				list = append(list, swappable{c, &b.nodes[from], slices.Clone(b.copyOn(from).takes)})
+				list = append(list, swappable{c, &b.nodes[from], slices.Clone(b.copyOn(from).uses)})
 			}
 		}
 		return list
@@ -89,7 +93,7 @@ func (b *bound) exchanges(hot int, copies func(placement.NodeID) []*placement.Ch
 		}
 		for _, in := range mayGo(partners[0], hot) {
 			for _, out := range outs {
-				if x := (exchange{out: out, in: in}); b.rate(&x) {
+				if x := (exchange{out: out, in: in}); b.rateSwap(&x) {
 					found = append(found, x)
 				}
 			}
@@ -99,15 +103,15 @@ func (b *bound) exchanges(hot int, copies func(placement.NodeID) []*placement.Ch
 	return found, work
 }
 
-// rate fills in what an exchange gains, and reports whether that is enough, and fills no node.
-func (b *bound) rate(x *exchange) bool {
+// rateSwap computes the gain of a swap. It reports whether the gain is large enough, and both nodes have room.
+func (b *passScores) rateSwap(x *exchange) bool {
 	size := 0.0
 	for _, k := range b.balanced {
 		net, share := float64(x.out.takes[k]-x.in.takes[k]), b.resources[k].share
-		x.fall += net * share * (b.slope(x.out.on, k, -net) - b.slope(x.in.on, k, net))
+		x.gain += net * share * (b.slope(x.out.on, k, -net) - b.slope(x.in.on, k, net))
 		size += math.Abs(net) * share
 	}
-	if x.excess = x.fall / max(size, swapSizeMin); size < swapSizeMin || x.excess <= excessAt(b.view.Config.ScoreFloor) {
+	if x.excess = x.gain / max(size, swapSizeMin); size < swapSizeMin || x.excess <= excessAt(b.view.Config.ScoreFloor) {
 		return false
 	}
 	for k := range b.resources {
@@ -122,47 +126,55 @@ func (b *bound) rate(x *exchange) bool {
 	return true
 }
 
-// keepsGoals reports whether the copy of c on from may go to another node at no cost to a goal
-// above level, if there is room.
-func (b *bound) keepsGoals(c *placement.Chain, from, to int) bool {
-	b.choose(c)
+// keepsGoals reports whether the chain's copy can move between two nodes without harming a higher-priority goal
+// than even load. It assumes that there is room.
+func (b *passScores) keepsGoals(c *placement.Chain, from, to int) bool {
+	b.setCurrent(c)
 	s := b.copyOn(from)
-	here, there := s.here, s.offer(to)
+	here, there := s.here, s.rateNode(to)
 	here.ranks[rankRoom], there.ranks[rankRoom], here.ranks[rankOver], there.ranks[rankOver] = 0, 0, 0, 0
-	return s.allows(to) && !b.nodes[to].rests && len(s.wishes.followers) == 0 &&
+	return s.allows(to) && !b.nodes[to].resting && len(s.affinities.followers) == 0 &&
 		there.ranks.compare(&here.ranks) <= 0 && there.unpreferred <= here.unpreferred
 }
 
 // Limits of the search for a larger node.
 const (
-	outsized     = 1 + 2*band // the heat that a copy alone gives its node
-	outsizedWork = 16         // nodes whose copies are looked at, of each kind
+	outsizedUse  = 1 + 2*band // a copy whose own peakUseOf exceeds this overloads its node
+	outsizedWork = 16         // limits the source nodes, and the targets for each of them
 )
 
 // Outsized calls try with copies that alone overload their node, and larger nodes that they would not
 // overload as much, until it returns true. No swap helps such a copy, because many must give way.
-func (b *bound) Outsized(copies func(placement.NodeID) []*placement.Chain, try func(c *placement.Chain, from, to placement.NodeID, score float64) bool) {
+func (b *passScores) Outsized(
+	copies func(placement.NodeID) []*placement.Chain,
+	try func(c *placement.Chain, from, to placement.NodeID, score float64) bool,
+) {
 	b.refresh()
-	largest := func(i int) (x swappable, heat float64) {
+	largest := func(i int) (x swappable, peak float64) {
 		for _, c := range copies(b.nodes[i].ID) {
 			a := b.amountsOf(nil, c, b.view.WeightOn(c, b.nodes[i].ID), c.StoredBytes())
-			if h := b.heatOf(a, &b.nodes[i]); h > heat {
-				x, heat = swappable{c, &b.nodes[i], a}, h
+			if h := b.peakUseOf(a, &b.nodes[i]); h > peak {
+				x, peak = swappable{c, &b.nodes[i], a}, h
 			}
 		}
-		return x, heat
+		return x, peak
 	}
-	hot := b.hotter(outsized)
+	hot := b.nodesAbove(outsizedUse)
 	for _, from := range hot[:min(len(hot), outsizedWork)] {
-		x, heat := largest(from)
-		if heat <= outsized {
+		x, peak := largest(from)
+		if peak <= outsizedUse {
 			continue
 		}
-		larger := slices.DeleteFunc(slices.Clone(b.open), func(i int) bool { return b.heatOf(x.takes, &b.nodes[i]) > min(heat-band, outsized) })
-		slices.SortStableFunc(larger, func(i, j int) int { return cmp.Compare(b.nodes[i].lacks(x.takes), b.nodes[j].lacks(x.takes)) })
+		larger := slices.DeleteFunc(slices.Clone(b.open), func(i int) bool {
+			return b.peakUseOf(x.takes, &b.nodes[i]) > min(peak-band, outsizedUse)
+		})
+		slices.SortStableFunc(larger, func(i, j int) int {
+			return cmp.Compare(b.nodes[i].shareToFree(x.takes), b.nodes[j].shareToFree(x.takes))
+		})
 		for _, to := range larger[:min(len(larger), outsizedWork)] {
-			own := b.heatOf(x.takes, &b.nodes[to])
-			if _, other := largest(to); other < own/2 && b.keepsGoals(x.chain, from, to) && try(x.chain, x.on.ID, b.nodes[to].ID, scoreOf((heat-own)/band)) {
+			own := b.peakUseOf(x.takes, &b.nodes[to])
+			if _, other := largest(to); other < own/2 && b.keepsGoals(x.chain, from, to) &&
+				try(x.chain, x.on.ID, b.nodes[to].ID, scoreOf((peak-own)/band)) {
 				return
 			}
 		}

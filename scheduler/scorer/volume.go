@@ -12,7 +12,7 @@ import (
 const (
 	freeMin = 64 << 20 // with less, a volume is full whatever its size
 
-	// Balance stays below the limit of a volume by this many bytes, this part of the volume and this part of the
+	// The rebalancer stays below the limit of a volume by this many bytes, this part of the volume and this part of the
 	// copy. So jitter does not drive the copy off again, and nor does the reserve that the node wants for it.
 	headroomBytes       = 32 << 20
 	headroomVolumeParts = 32
@@ -35,34 +35,34 @@ func (n *node) readVolume(facts placement.Facts, share float64) {
 	}
 }
 
-// whyTight returns why balance treats the volume of n as full for a copy of that size, even if the copy would stay
-// within its limit, or "".
+// whyTight returns why the rebalancer treats the volume of n as full for a copy of that size, even if the copy
+// would stay within its limit, or "".
 //
 // A copy leaves a full volume only for one that keeps half as much again free. Nodes that share a volume have
 // the same free space, although the one with the most data looks the fullest, and no move between them helps.
-func (s *subject) whyTight(n *node, bytes int64) string {
-	if n.roomBytes == 0 || s.leaves || n.ID == s.from {
+func (s *scoredCopy) whyTight(n *node, bytes int64) string {
+	if n.roomBytes == 0 || s.needsNode || n.ID == s.from {
 		return ""
 	}
 	headroom := headroomBytes + n.roomBytes/headroomVolumeParts + bytes/headroomCopyParts
-	if n.full(bytes+headroom) > 0 {
+	if n.fullDiskRank(bytes+headroom) > 0 {
 		return "too close to the limit for a move"
 	}
 	from := &s.nodes[s.victim]
-	if from.full(0) > 0 && n.freeBytes-bytes <= from.freeBytes+from.freeBytes/2 {
+	if from.fullDiskRank(0) > 0 && n.freeBytes-bytes <= from.freeBytes+from.freeBytes/2 {
 		return "not much more than the copy has now"
 	}
 	return ""
 }
 
-// volumeText describes the volume of n, which makes the offer o.
-func (s *subject) volumeText(o *offer, n *node) string {
+// volumeText describes the volume of n, the candidate's node.
+func (s *scoredCopy) volumeText(o *candidate, n *node) string {
 	text := units.FormatSize(n.freeBytes) + " last reported free"
 	bytes := s.bytesOn(o.node)
 	switch {
 	case n.NoSpace:
 		return "the volume is full, or nearly full"
-	case n.full(bytes) > 0:
+	case n.fullDiskRank(bytes) > 0:
 		return fmt.Sprintf("%s, copies take %s with this one, limit %s", text,
 			units.FormatSize(n.gauges[resourceBytes].use+bytes), units.FormatSize(max(n.fullAt, 0)))
 	case o.ranks[rankRoom] > 0:

@@ -9,13 +9,13 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// Live is a scene whose cluster goes on.
+// Live is a scene that is loaded into a state machine.
 type Live struct {
 	simcluster.Cluster
 	scene *Scene
 }
 
-// Start returns the cluster of the scene. It goes on by itself until Stop.
+// Start loads the scene into a state machine. Changes there reach the scene only with Stop.
 func (s *Scene) Start() *Live {
 	v := *fsm.New().View()
 	v.ClusterID, v.Lineage, v.Index, v.Term = "scene", "scene", 1, 1
@@ -34,7 +34,7 @@ func (s *Scene) Start() *Live {
 	return l
 }
 
-// Stop makes the scene what has become of its cluster.
+// Stop copies the state machine's state back into the scene.
 func (l *Live) Stop() {
 	s, v := l.scene, l.Machine.View()
 	s.rev, s.Freeze, s.RepairPause, s.Guard, s.Forced = v.Revision, v.Freeze, v.RepairPause, v.RestoreGuard, v.Forced

@@ -11,7 +11,7 @@ import (
 func (p *pass) examineEnding(c *placement.Chain) {
 	for i := range c.Moves {
 		m := &c.Moves[i]
-		kind, reason := p.ending(c, m)
+		kind, reason := p.moveOutcome(c, m)
 		if kind == "" {
 			continue
 		}
@@ -29,26 +29,25 @@ func (p *pass) examineEnding(c *placement.Chain) {
 	}
 }
 
-// handOver asks the owner of c, whose copy must go, to hand the chain over first. It reports
-// whether the owner has been asked, perhaps before. It is not if no other node can own the
-// chain.
+// handOver asks the chain's owner to hand the chain over, because the owner's copy must be dropped. It returns true
+// if a hand-over is requested or already under way, and false if no other node can own the chain.
 func (p *pass) handOver(c *placement.Chain, owner placement.NodeID, cause placement.Cause) (asked bool) {
 	if p.view.Owner(c.ID).Yielding != "" {
 		return true
 	}
 	next := successor(p.view, c, p.Lag, func(n *placement.Node) int {
 		if p.Down.On(n) || p.Renewed != nil && !p.Renewed(n) {
-			p.wake(p.Now.Add(p.Config.TickInterval)) // no log entry says when it runs again
+			p.wakeAt(p.Now.Add(p.Config.TickInterval)) // poll, because the node's recovery writes no log entry
 			return -1
 		}
 		return p.view.OwnedOn(n.ID).Len()
 	})
 	if next == nil {
 		if c.Spec.Acks != nil {
-			p.wake(p.Now.Add(p.Config.TickInterval)) // no log entry says when a replica has caught up
+			p.wakeAt(p.Now.Add(p.Config.TickInterval)) // no log entry says when a replica has caught up
 		}
-		for _, b := range p.view.Owner(c.ID).Backoffs { // another node may be able to own it then
-			p.cooling(b.Until)
+		for _, b := range p.view.Owner(c.ID).Backoffs { // after its backoff, another node may be able to own the chain
+			p.deferUntil(b.Until)
 		}
 		return false
 	}
@@ -59,8 +58,8 @@ func (p *pass) handOver(c *placement.Chain, owner placement.NodeID, cause placem
 	return true
 }
 
-// ending returns how the move must end, or "" if it must continue.
-func (p *pass) ending(c *placement.Chain, m *placement.Move) (placement.Kind, placement.Reason) {
+// moveOutcome returns how the move must end, or "" if it must continue.
+func (p *pass) moveOutcome(c *placement.Chain, m *placement.Move) (placement.Kind, placement.Reason) {
 	target := c.Holder(m.To)
 	switch {
 	case !m.MayCallOff():
@@ -70,7 +69,7 @@ func (p *pass) ending(c *placement.Chain, m *placement.Move) (placement.Kind, pl
 			return placement.KindCallOff, placement.Reason{Name: placement.ReasonReturned, Detail: "no copy is missing any more"}
 		}
 	default:
-		if why := p.targetLost(c, m, target); why != "" {
+		if why := p.whyTargetLost(c, m, target); why != "" {
 			return placement.KindCallOff, placement.Reason{Name: placement.ReasonTargetLost, Detail: why}
 		}
 	}
@@ -78,9 +77,10 @@ func (p *pass) ending(c *placement.Chain, m *placement.Move) (placement.Kind, pl
 		return placement.KindCallOff, placement.Reason{Name: GateUnreplicated, Detail: why}
 	}
 	if m.Phase == placement.MoveWaiting {
-		return p.waiting(c, m)
+		return p.waitingOutcome(c, m)
 	}
-	if m.From == "" && target != nil && target.Phase == placement.Pulling && !p.view.Owns(c.ID, m.To) && p.returned(c) {
+	if m.From == "" && target != nil && target.Phase == placement.Pulling && !p.view.Owns(c.ID, m.To) &&
+		p.isLostCopyBack(c) {
 		return placement.KindCallOff, placement.Reason{
 			Name: placement.ReasonReturned, Detail: fmt.Sprintf("%d live copies exist without it", c.Spec.Desired),
 		}
@@ -89,7 +89,7 @@ func (p *pass) ending(c *placement.Chain, m *placement.Move) (placement.Kind, pl
 		return placement.KindCallOff, placement.Reason{Name: placement.ReasonTooSlow, Detail: why}
 	}
 	if !p.view.Overdue(m) {
-		p.cooling(m.Deadline)
+		p.deferUntil(m.Deadline)
 		return "", placement.Reason{}
 	}
 	return placement.KindCallOff, placement.Reason{
@@ -97,8 +97,9 @@ func (p *pass) ending(c *placement.Chain, m *placement.Move) (placement.Kind, pl
 	}
 }
 
-// waiting completes a move whose target is ready once its victim may drop.
-func (p *pass) waiting(c *placement.Chain, m *placement.Move) (placement.Kind, placement.Reason) {
+// waitingOutcome is moveOutcome for a move whose new copy is ready. The move completes once the victim may be
+// dropped, and is canceled if the victim is gone.
+func (p *pass) waitingOutcome(c *placement.Chain, m *placement.Move) (placement.Kind, placement.Reason) {
 	if m.From == "" || c.Holder(m.From) == nil {
 		return placement.KindCallOff, placement.Reason{Name: placement.ReasonVictimGone, Detail: "there is no victim left to drop"}
 	}
@@ -110,9 +111,9 @@ func (p *pass) waiting(c *placement.Chain, m *placement.Move) (placement.Kind, p
 	}
 }
 
-// targetLost returns why the target of an open move can no longer get or keep the copy, or
+// whyTargetLost returns why the target of an open move can no longer get or keep the copy, or
 // "" if it can. Moves to suspect and cordoned nodes continue.
-func (p *pass) targetLost(c *placement.Chain, m *placement.Move, target *placement.Holder) string {
+func (p *pass) whyTargetLost(c *placement.Chain, m *placement.Move, target *placement.Holder) string {
 	switch {
 	case target == nil:
 		return fmt.Sprintf("node %s no longer holds the chain", m.To)
@@ -127,14 +128,14 @@ func (p *pass) targetLost(c *placement.Chain, m *placement.Move, target *placeme
 		return fmt.Sprintf("node %s: %s", m.To, why)
 	}
 	if v := p.view.MayReplace(c, m.From, m.To); !v.OK() && p.view.Owns(c.ID, m.From) {
-		return v.Detail // it has restarted without its service, so the owner could wait for ever
+		return v.Detail // the target has restarted without its service, so the owner could wait for ever
 	}
 	return ""
 }
 
-// returned reports whether a repair is no longer needed because the lost copy is back. The
+// isLostCopyBack reports whether a repair is no longer needed because the lost copy is back. The
 // victim of an open move does not count, because it will be dropped.
-func (p *pass) returned(c *placement.Chain) bool {
+func (p *pass) isLostCopyBack(c *placement.Chain) bool {
 	live := p.view.LiveCount(c)
 	if m := c.Rebalance(); m != nil {
 		if v := c.Holder(m.From); v != nil && p.view.Live(c, v) {

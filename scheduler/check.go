@@ -37,42 +37,45 @@ const (
 	GateUnreplicated       = "unreplicated"
 )
 
-// Gate is a checked condition.
+// Gate is the result of one check: a condition that must hold before the scheduler acts on a chain.
 type Gate struct {
 	Name  string
-	Cause placement.Cause // of the decision that needs it; "" = every decision
+	Cause placement.Cause // the cause of the decision that needs the check; "" = every decision
 	Pass  bool
 	Value string // the actual value
 	Limit string // the required value
 	Text  string // what was found, in words
 }
 
-// gateText describes a gate. change says what would make it pass.
-type gateText struct{ text, value, limit, change string }
+// checkText describes a check in words; see [Gate]. The field change says what would make the check pass.
+type checkText struct{ text, value, limit, change string }
 
-// trace records the checked gates for an explanation.
+// trace records the checked checks for an explanation.
 type trace struct {
 	node   placement.NodeID // consider only this victim or target; "" = all nodes
-	cause  placement.Cause  // of the present stage
-	gates  []Gate
-	failed []gateText // descriptions of failed gates
-	done   bool       // the pass would end here
+	cause  placement.Cause  // the cause of the current stage
+	checks []Gate
+	failed []checkText // descriptions of failed checks
+	done   bool        // the pass would end here
 }
 
-// gate records a condition and returns it. describe is called only for an explanation.
-func (p *pass) gate(name string, pass bool, describe func() gateText) bool {
+// check returns pass unchanged. In an explanation, it also calls describe and records the check.
+func (p *pass) check(name string, pass bool, describe func() checkText) bool {
 	if p.trace == nil {
 		return pass
 	}
-	w := describe()
-	p.trace.gates = append(p.trace.gates, Gate{Name: name, Cause: p.trace.cause, Pass: pass, Value: w.value, Limit: w.limit, Text: w.text})
+	desc := describe()
+	p.trace.checks = append(p.trace.checks, Gate{
+		Name: name, Cause: p.trace.cause, Pass: pass, Value: desc.value, Limit: desc.limit, Text: desc.text,
+	})
 	if !pass {
-		p.trace.failed = append(p.trace.failed, w)
+		p.trace.failed = append(p.trace.failed, desc)
 	}
 	return pass
 }
 
-// ignores reports whether an explanation about another node leaves this one out.
+// ignores reports whether to skip a node because the pass explains one other node. If the explained node is a
+// holder, the other holders are skipped. Otherwise the other possible targets are.
 func (p *pass) ignores(c *placement.Chain, node placement.NodeID) bool {
 	if p.trace == nil || p.trace.node == "" || p.trace.node == node {
 		return false

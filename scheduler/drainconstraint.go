@@ -8,7 +8,7 @@ import (
 
 // examineDrain opens a move off a draining node.
 func (p *pass) examineDrain(c *placement.Chain) {
-	victim := p.worst(c, p.mustDrain)
+	victim := p.worstHolder(c, p.mustDrain)
 	if victim == nil || !p.outOfQuarantine(c) {
 		return
 	}
@@ -19,10 +19,10 @@ func (p *pass) examineDrain(c *placement.Chain) {
 
 // examineConstraint opens a move off a node that may not hold the chain.
 func (p *pass) examineConstraint(c *placement.Chain) {
-	victim := p.worst(c, func(h *placement.Holder) bool { return p.mustLeave(c, h) })
+	victim := p.worstHolder(c, func(h *placement.Holder) bool { return p.mustLeave(c, h) })
 	if victim == nil ||
 		!p.outOfQuarantine(c) ||
-		!p.gate(GateConstraintCooldown, !p.cooling(p.view.ConstraintCoolingUntil(c)), func() gateText {
+		!p.check(GateConstraintCooldown, !p.deferUntil(p.view.ConstraintCoolingUntil(c)), func() checkText {
 			return p.untilText(c.LastConstraint, p.view.ConstraintCoolingUntil(c), "constraint_cooldown")
 		}) {
 		return
@@ -35,11 +35,11 @@ func (p *pass) examineConstraint(c *placement.Chain) {
 	p.openMove(c, moveRequest{cause: placement.CauseConstraint, victim: victim, reason: reason})
 }
 
-// cooling reports whether the pass is before until. If so, it requests a pass for then.
-func (p *pass) cooling(until placement.Time) bool {
+// deferUntil reports whether the given time is still in the future. If so, it requests a pass for that time.
+func (p *pass) deferUntil(until placement.Time) bool {
 	if p.Now >= until {
 		return false
 	}
-	p.wake(until)
+	p.wakeAt(until)
 	return true
 }

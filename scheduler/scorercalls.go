@@ -12,15 +12,16 @@ import (
 // This file has every call that a pass makes to a user's scorer (docs/internals/rules.md#s37). A call that
 // panics gives no answer, and each answer is remembered for the pass.
 
-// builtIn is the name of the scorer that has no code of users.
-const builtIn = "built-in"
+// builtInName is the name of the built-in scorer, when no user's code is added to it.
+const builtInName = "built-in"
 
 // stageTime is how long the scorer's calls may take in one stage. With a slow scorer, a pass then ends early, so
-// its plan is not outdated, and the next repair does not wait for a whole round of the rebalancer.
+// its plan is not outdated, and the next repair does not wait for the rebalancer to examine every chain.
 const stageTime = 250 * time.Millisecond
 
-// overtime reports whether the stage has used up its time. examined is how many chains it has examined.
-func (p *pass) overtime(examined int) bool {
+// isOutOfTime reports whether the scorer's calls have used up stageTime in this stage. examined is the number of
+// chains that the stage has examined; 0 restarts the measurement.
+func (p *pass) isOutOfTime(examined int) bool {
 	if p.Watch == nil || p.Work == 0 {
 		return false
 	}
@@ -30,8 +31,8 @@ func (p *pass) overtime(examined int) bool {
 	return p.Watch.Spent()-p.stageBegan >= stageTime
 }
 
-// paused returns why nothing may be evicted, or "".
-func (p *pass) paused() string {
+// whyPaused returns why evictions are paused because of the scorer, such as a panic, or "" if they are not.
+func (p *pass) whyPaused() string {
 	if p.Watch == nil {
 		return ""
 	}
@@ -42,9 +43,9 @@ func (p *pass) paused() string {
 }
 
 // withdrawEvictions removes the rebalancer's decisions from the plan if the scorer has panicked after they were
-// made. Its earlier answers may be as wrong.
+// made. The answers that the scorer gave before the panic cannot be trusted either.
 func (p *pass) withdrawEvictions() {
-	if p.paused() == "" {
+	if p.whyPaused() == "" {
 		return
 	}
 	p.plan.Decisions = slices.DeleteFunc(p.plan.Decisions, func(d placement.Decision) bool {
@@ -53,26 +54,26 @@ func (p *pass) withdrawEvictions() {
 	})
 }
 
-// answers remembers what the scorer has said about pairs of a chain and a node.
-type answers[T any] map[pair]T
+// answerCache remembers what the scorer has said about pairs of a chain and a node.
+type answerCache[T any] map[chainAndNode]T
 
-type pair struct {
+type chainAndNode struct {
 	chain *placement.Chain
 	node  *placement.Node
 }
 
-// answersMax limits the memory of a pass over many nodes.
+// answersMax limits the entries of an answerCache, and so the memory of a pass over many nodes.
 const answersMax = 1 << 18
 
-// get returns the answer about c and n. It calls ask only the first time.
-func (a answers[T]) get(c *placement.Chain, n *placement.Node, ask func() T) T {
-	answer, known := a[pair{c, n}]
+// get returns the cached answer for a chain and a node. On a miss, it calls ask.
+func (a answerCache[T]) get(c *placement.Chain, n *placement.Node, ask func() T) T {
+	answer, known := a[chainAndNode{c, n}]
 	if !known {
 		answer = ask()
 		if len(a) >= answersMax {
 			clear(a)
 		}
-		a[pair{c, n}] = answer
+		a[chainAndNode{c, n}] = answer
 	}
 	return answer
 }
@@ -93,7 +94,7 @@ func askScore(w *scoring.Watch, chain ChainID, node NodeID, score func() (float6
 	return a
 }
 
-// checkRange notes a score that is not within 0 to 1, beyond an error of rounding.
+// checkRange records a fault of the scorer if a score is outside 0 to 1 by more than a rounding error.
 func checkRange(w *scoring.Watch, call scoring.Call, score float64) {
 	const slack = 1e-6
 	if score >= -slack && score <= 1+slack {
@@ -108,7 +109,8 @@ func checkRange(w *scoring.Watch, call scoring.Call, score float64) {
 	})
 }
 
-// checkChoice notes a choice that is useless, and reports whether its node exists.
+// checkChoice records a fault if the scorer has chosen an unknown node, or returned a score out of range. It
+// reports whether the node exists.
 func checkChoice(w *scoring.Watch, v *placement.View, call scoring.Call, node NodeID, score float64) (exists bool) {
 	checkRange(w, call, score)
 	if v.Node(node) != nil {
@@ -120,15 +122,16 @@ func checkChoice(w *scoring.Watch, v *placement.View, call scoring.Call, node No
 	return false
 }
 
-// noAnswer is the refusal of a node about which Refuse gives no answer.
+// noAnswer is the reason for refusing a node when the user's Refuse function hangs or panics.
 const noAnswer = "its Refuse does not answer"
 
-// watchedRefuse returns refuse, called through w. Without an answer, a node keeps its copy, and gets no new one.
+// watchedRefuse wraps a user's Refuse function in the watch, and caches its answers. If the function hangs or
+// panics, the node keeps its copy, but gets no new one.
 func watchedRefuse(w *scoring.Watch, v *placement.View, refuse refuseFunc) refuseFunc {
 	if w == nil || refuse == nil {
 		return refuse
 	}
-	known := answers[string]{}
+	known := answerCache[string]{}
 	return func(c *placement.Chain, n *placement.Node) string {
 		return known.get(c, n, func() (reason string) {
 			call := scoring.Call{Method: "Refuse", Chain: c.ID, Node: n.ID}
@@ -151,11 +154,11 @@ func watchedRefuse(w *scoring.Watch, v *placement.View, refuse refuseFunc) refus
 	}
 }
 
-// watched returns c for one pass, with its functions called through w.
+// watched returns a copy of the scorer for one pass, whose functions are called through the watch.
 func (c *Custom) watched(w *scoring.Watch, v *placement.View) *Custom {
 	out := &Custom{Name: c.Name, Refuse: watchedRefuse(w, v, c.Refuse)}
 	if c.Score != nil {
-		known := answers[answer]{}
+		known := answerCache[answer]{}
 		out.Score = func(chain *placement.Chain, n *placement.Node) (float64, bool) {
 			a := known.get(chain, n, func() answer {
 				return askScore(w, chain.ID, n.ID, func() (float64, bool) { return c.Score(chain, n) })
@@ -174,27 +177,27 @@ func (c *Custom) watched(w *scoring.Watch, v *placement.View) *Custom {
 
 // bind returns the scores of the pass, or nil if the scorer panics.
 func (p *pass) bind() (scores Scores) {
-	p.Watch.Do(scoring.Call{Method: "Bind"}, func() { scores = p.Scorer.Bind(p.view, p.Facts, p.r) })
+	p.Watch.Do(scoring.Call{Method: "Bind"}, func() { scores = p.Scorer.Bind(p.view, p.Facts, p.reserved) })
 	switch scores.(type) {
 	case nil, customScores, simpleScores:
 		return scores
 	}
-	if p.Watch == nil || rankerOf(scores) != nil { // these are ours, and call the user's code through a Custom
+	if p.Watch == nil || goalScoresOf(scores) != nil { // the built-in scorer's Custom already watches the user's code
 		return scores
 	}
-	return &watchedScores{Scores: scores, p: p, known: answers[answer]{}}
+	return &watchedScores{Scores: scores, p: p, known: answerCache[answer]{}}
 }
 
 // watchedScores calls the [Scores] of a user through the watch of a pass.
 type watchedScores struct {
 	Scores
 	p       *pass
-	known   answers[answer]
-	version int // of the reservations, on which these scores may depend
+	known   answerCache[answer]
+	version int // the Reservations.Version for which the cached scores are valid
 }
 
 func (s *watchedScores) Score(chain ChainID, node NodeID) (float64, bool) {
-	if version := s.p.r.Version(); version != s.version {
+	if version := s.p.reserved.Version(); version != s.version {
 		clear(s.known)
 		s.version = version
 	}
@@ -217,10 +220,10 @@ func (s *watchedScores) Worse(chain ChainID, a, b NodeID) (worse bool) {
 	return worse
 }
 
-func (s *watchedScores) Axes(chain ChainID, node NodeID) (axes []Axis, limiting string) {
+func (s *watchedScores) Axes(chain ChainID, node NodeID) (components []Axis, limiting string) {
 	call := scoring.Call{Method: "Axes", Chain: chain, Node: node}
-	s.p.Watch.Do(call, func() { axes, limiting = s.Scores.Axes(chain, node) })
-	return axes, limiting
+	s.p.Watch.Do(call, func() { components, limiting = s.Scores.Axes(chain, node) })
+	return components, limiting
 }
 
 func (s *watchedScores) Movable(class *Class, node NodeID) (movable bool) {
@@ -228,8 +231,8 @@ func (s *watchedScores) Movable(class *Class, node NodeID) (movable bool) {
 	return movable
 }
 
-// explainFaults adds the useless answers of the scorer to an explanation. If nothing would be done, the first one
-// is the reason.
+// explainFaults adds the scorer's faults, such as panics and scores out of range, to an explanation. If there is no
+// decision, the text begins with the first fault.
 func (p *pass) explainFaults(e *Explanation) {
 	for i, f := range p.Watch.Faults() {
 		text := "the scorer's " + f.Example

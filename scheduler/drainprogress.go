@@ -33,7 +33,7 @@ const stuckChecksMax = 1 << 21
 // ExamineDrain returns the progress of a drain. The node need not be draining yet. It
 // applies the planner's conditions for targets, except the budgets of moves.
 func ExamineDrain(in Input, node placement.NodeID) DrainProgress {
-	x := drainExam{in: in, view: in.View, node: in.View.Node(node), refuse: in.refusal()}
+	x := drainChecker{in: in, view: in.View, node: in.View.Node(node), refuse: in.scorerRefuse()}
 	var p DrainProgress
 	in.View.ChainsOn(node, func(c *placement.Chain, h *placement.Holder) bool {
 		p.Left++
@@ -56,7 +56,7 @@ func ExamineDrain(in Input, node placement.NodeID) DrainProgress {
 	return p
 }
 
-type drainExam struct {
+type drainChecker struct {
 	in     Input
 	view   *placement.View
 	node   *placement.Node
@@ -64,9 +64,8 @@ type drainExam struct {
 	checks int // comparisons of a chain with a node so far
 }
 
-// examine reports whether the copy is on its way, or why it is stuck. Neither means that it
-// waits.
-func (x *drainExam) examine(c *placement.Chain, h *placement.Holder) (moving bool, stuck StuckCopy) {
+// examine reports whether the copy is moving, or why it is stuck. A copy that is neither is waiting for its turn.
+func (x *drainChecker) examine(c *placement.Chain, h *placement.Holder) (moving bool, stuck StuckCopy) {
 	v, m := x.view, c.Rebalance()
 	away := x.node.State == placement.NodeDead || x.node.State == placement.NodeLeft
 	switch {
@@ -82,7 +81,7 @@ func (x *drainExam) examine(c *placement.Chain, h *placement.Holder) (moving boo
 	case m != nil && m.From == h.Node && v.MayComplete(c, m).OK():
 		return true, StuckCopy{}
 	case m != nil && m.From == h.Node && v.Missing(c) > 0: // the next copy needs a node, too
-		if stuck = x.seek(c); stuck.Why != "" {
+		if stuck = x.whyNoTarget(c); stuck.Why != "" {
 			stuck.Why = "too few other copies are live, and " + stuck.Why
 		}
 		return stuck.Why == "", stuck
@@ -95,11 +94,11 @@ func (x *drainExam) examine(c *placement.Chain, h *placement.Holder) (moving boo
 	case v.LiveCount(c) == 0: // its nodes have not confirmed their copies yet
 		return false, StuckCopy{}
 	}
-	return false, x.seek(c)
+	return false, x.whyNoTarget(c)
 }
 
-// seek returns why no node can take a copy of c, or nothing if one can, or will soon.
-func (x *drainExam) seek(c *placement.Chain) StuckCopy {
+// whyNoTarget returns why no node can take a copy of c, or nothing if one can, or will soon.
+func (x *drainChecker) whyNoTarget(c *placement.Chain) StuckCopy {
 	if x.checks > stuckChecksMax {
 		return StuckCopy{}
 	}
@@ -154,7 +153,7 @@ func (x *drainExam) seek(c *placement.Chain) StuckCopy {
 }
 
 // describe says why no node can take a copy of c, and what would help.
-func (x *drainExam) describe(c *placement.Chain, objection string) StuckCopy {
+func (x *drainChecker) describe(c *placement.Chain, objection string) StuckCopy {
 	var why []string
 	for _, o := range x.view.WhyUnplaceable(c) {
 		var nodes []string
@@ -174,13 +173,13 @@ func (x *drainExam) describe(c *placement.Chain, objection string) StuckCopy {
 		why = append(why, objection)
 	}
 	if why == nil {
-		return StuckCopy{Why: "every other node already has a copy", Help: x.help(c)}
+		return StuckCopy{Why: "every other node already has a copy", Help: x.advice(c)}
 	}
-	return StuckCopy{Why: "no other node can take it: " + strings.Join(why, "; "), Help: x.help(c)}
+	return StuckCopy{Why: "no other node can take it: " + strings.Join(why, "; "), Help: x.advice(c)}
 }
 
-// help returns what would let a node take a copy of c.
-func (x *drainExam) help(c *placement.Chain) string {
+// advice returns what would let a node take a copy of c.
+func (x *drainChecker) advice(c *placement.Chain) string {
 	var uncordon, start, full, short []string
 	x.view.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
 		_, suits := mayHold(x.view, x.refuse, c, id)

@@ -46,7 +46,7 @@ func (s *scoredCopy) setAffinities() {
 			w.follows = append(w.follows, x)
 		}
 		if members, namers := s.countOthers(p, s.victim); p.Member && namers > 0 && (members == 0 || leads) {
-			// else they have another member
+			// Colocated chains follow only their leader, or the group's last member on the node.
 			s.addFollowers(p)
 		}
 	}

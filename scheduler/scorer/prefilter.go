@@ -134,8 +134,8 @@ func (b *passScores) newFilter(c *classRules, limit ranks, standard fitnessBar, 
 		targets: make([]target, 0, len(b.open)/max(b.zones, 1)),
 	}
 	f.pushed = pushed
-	f.ideal = target{&node{
-		gauges: slices.Repeat([]gauge{{perUnit: math.Inf(1), use: 1}}, len(b.resources))}, math.Inf(1), 1,
+	f.ideal = target{
+		&node{gauges: slices.Repeat([]gauge{{perUnit: math.Inf(1), use: 1}}, len(b.resources))}, math.Inf(1), 1,
 	}
 	f.room = slices.Repeat(amounts{-1}, len(b.resources))
 	for _, i := range b.open {
@@ -338,7 +338,7 @@ func (b *passScores) estimateGain(f *filter, here target, c *placement.Chain, sl
 		gain += (evens - d.size/10) * evennessBonus
 	}
 	if improves && (f.improvedGoal == rankOver || f.improvedGoal == rankRoom) {
-		// the fewest moves that make room, and keep the zones
+		// Prefer copies that keep their spread, and free the most room, so that few moves are needed.
 		gain = float64(boolToInt(f.spreads)) * evennessBonus
 		for k, g := range here.gauges {
 			if g.use > g.limit || k == resourceBytes && g.use > here.fullAt {

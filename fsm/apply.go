@@ -26,14 +26,17 @@ func (m *Machine) Apply(index, term uint64, data []byte) ([]Result, error) {
 	if err != nil {
 		return nil, fmt.Errorf("log entry %d: %w", index, err)
 	}
-	return m.do(index, term, &b), nil
+	return m.applyBatch(index, term, &b), nil
 }
 
-// do applies a batch and publishes the new state.
-func (m *Machine) do(index, term uint64, b *Batch) []Result {
+// applyBatch applies a batch and publishes the new state.
+//
+// Cluster time comes only from the entries, and never goes back. If each node read its own clock, n1 could
+// find a cooldown over and accept a move, while n2 refuses the same entry, and their states would diverge.
+func (m *Machine) applyBatch(index, term uint64, b *Batch) []Result {
 	before := m.View()
 	s := stateOf(m)
-	s.begin(m.follow != nil, index, term, b.Wall)
+	s.beginEntry(m.onEntry != nil, index, term, b.Wall)
 	s.index, s.term = index, term
 	s.now = max(s.now, min(b.Now, lastInstant), firstInstant)
 	s.expire()
@@ -46,8 +49,8 @@ func (m *Machine) do(index, term uint64, b *Batch) []Result {
 		}
 		results[i] = t.run()
 	}
-	if m.follow != nil { // before others see the new state, so that they find its history
-		m.follow(s.end())
+	if m.onEntry != nil { // before publish, so that the history is never behind a view
+		m.onEntry(s.endEntry())
 	}
 	m.publish(before)
 	return results
@@ -66,46 +69,50 @@ type tx struct {
 	batch *Batch
 	op    *Op
 
-	touched []touch // by op; see settleWorkers
+	touched []workerChange // the workers whose chains op has changed; see flushWorkers
 }
 
 // run answers a repeated request from the request table, and applies any other operation.
 func (t *tx) run() Result {
 	req := t.op.Request
 	if req.Key == "" {
-		return t.answer()
+		return t.applyAndAudit()
 	}
 	if old, ok := t.requests.Get(req.Key); ok {
-		return old.repeat(req)
+		return old.replay(req)
 	}
 	if t.requests.Len() >= RequestsMax || t.reqBytes >= RequestBytesMax {
 		return refuse(placement.Overloaded, "the request table is full; wait for request_ttl (%v) and retry", t.config.RequestTTL)
 	}
-	r := t.answer()
+	r := t.applyAndAudit()
 	t.remember(req, r)
 	return r
 }
 
-// answer applies the operation and adds the revision to its result.
-func (t *tx) answer() Result {
-	var old subject
-	client := t.op.fromClient()
+// applyAndAudit applies the operation, adds a client's change to the audit log, and completes the result.
+func (t *tx) applyAndAudit() Result {
+	var old auditSubject
+	client := t.op.isAudited()
 	if client {
-		old = t.subject()
+		old = t.captureSubject()
 	}
 	r := t.apply()
-	t.settleWorkers()
+	t.flushWorkers()
 	if client && r.OK() {
 		t.recordAct(&old)
 	}
 	if r.OK() {
 		t.finishSearches()
 	}
-	r.Revision, r.Detail = t.rev, clip(r.Detail)
+	r.Revision, r.Detail = t.rev, truncate(r.Detail)
 	return r
 }
 
-// apply checks that the cluster exists, then applies the operation.
+// apply checks the preconditions that all operations share, and then calls the operation's handler.
+//
+// A batch from the scheduler must be appended in the term in which it was planned
+// (docs/internals/rules.md#s11). Otherwise n1 could plan a move, lose leadership to n2, regain it, and then
+// commit a plan from before n2's changes.
 func (t *tx) apply() Result {
 	if t.batch.Term != 0 && t.batch.Term != t.term {
 		return refuse(placement.StaleTerm, "made in term %d, the entry is of term %d", t.batch.Term, t.term)
@@ -118,15 +125,15 @@ func (t *tx) apply() Result {
 		return refuse(placement.Unsupported, "operation of kind %d has no effect", t.op.Body.kind())
 	}
 	if t.pools.all.Len() > 0 {
-		if verdict := t.needsCopies(); !verdict.OK() {
+		if verdict := t.checkHasCopies(); !verdict.OK() {
 			return refused(verdict)
 		}
 	}
 	return op.apply(t, t.op.Body)
 }
 
-// clip truncates s to DetailMax bytes without splitting a character.
-func clip(s string) string {
+// truncate truncates s to DetailMax bytes without splitting a character.
+func truncate(s string) string {
 	if len(s) <= DetailMax {
 		return s
 	}
@@ -147,26 +154,26 @@ func unknownNode(id placement.NodeID) Result {
 	return refuse(placement.UnknownNode, "node %s is not a member", id)
 }
 
-// errFounded is the refusal of a second Genesis.
-var errFounded = errors.New("the cluster is founded already")
+// errBootstrapped is the refusal of a second Genesis.
+var errBootstrapped = errors.New("the cluster is founded already")
 
-func (t *tx) genesis(b *Genesis) Result {
+func (t *tx) initCluster(b *Genesis) Result {
 	if t.clusterID != "" {
-		return refuse(placement.Exists, "%v, with id %s", errFounded, t.clusterID)
+		return refuse(placement.Exists, "%v, with id %s", errBootstrapped, t.clusterID)
 	}
 	if b.ClusterID == "" || b.Name == "" || b.Lineage == "" {
 		return refuse(placement.Invalid, "a cluster needs an id, a name and a lineage")
 	}
 	t.clusterID, t.name, t.lineage = b.ClusterID, b.Name, b.Lineage
-	t.touchConfig()
+	t.bumpConfigGen()
 	return Result{}
 }
 
-// touchConfig advances the generation of the configuration, which also covers the freeze.
-// Decisions made before it become stale (docs/internals/rules.md#s11).
-func (s *state) touchConfig() {
+// bumpConfigGen advances the generation of the configuration, which also covers the freeze. Decisions that
+// were planned at an earlier generation are then refused (docs/internals/rules.md#s11).
+func (s *state) bumpConfigGen() {
 	s.configGen = placement.Generation(s.nextRevision())
-	s.changed(Change{Revision: placement.Revision(s.configGen), Kind: ChangeConfig})
+	s.noteChange(Change{Revision: placement.Revision(s.configGen), Kind: ChangeConfig})
 }
 
 func (t *tx) putConfig(b *PutConfig) Result {
@@ -182,12 +189,12 @@ func (t *tx) putConfig(b *PutConfig) Result {
 	c.LoadHalfLife = cmp.Or(c.LoadHalfLife, t.config.LoadHalfLife)
 	if c = c.AtLevel(t.level); c != t.config {
 		if c.EvictShare != t.config.EvictShare {
-			t.flows = nil // they say nothing about the new setting
+			t.flows = nil // these counts were taken under the old evict_share
 		}
 		t.config = c
-		t.timers = max(t.timers, t.now.Add(max(c.Cooldown, c.ConstraintCooldown))) // a timer may be longer now
-		t.leaseChanged()
-		t.touchConfig()
+		t.timersUntil = max(t.timersUntil, t.now.Add(max(c.Cooldown, c.ConstraintCooldown))) // cooldowns may have grown
+		t.raiseLeaseMax()
+		t.bumpConfigGen()
 	}
 	return Result{}
 }
@@ -200,15 +207,15 @@ func (t *tx) setFreeze(b *SetFreeze) Result {
 	if b.For > 0 {
 		f.Until = t.now.Add(b.For)
 	}
-	t.freezing = f
-	t.touchConfig()
+	t.freeze = f
+	t.bumpConfigGen()
 	return Result{}
 }
 
 func (t *tx) thaw(*Thaw) Result {
-	if t.freezing != nil {
-		t.freezing = nil
-		t.touchConfig()
+	if t.freeze != nil {
+		t.freeze = nil
+		t.bumpConfigGen()
 	}
 	return Result{}
 }
@@ -216,7 +223,7 @@ func (t *tx) thaw(*Thaw) Result {
 func (t *tx) resumeRepair(*ResumeRepair) Result {
 	if t.pause != nil {
 		t.pause = nil
-		t.touchConfig()
+		t.bumpConfigGen()
 	}
 	return Result{}
 }
@@ -235,27 +242,28 @@ func (t *tx) raiseLevel(b *RaiseLevel) Result {
 			}
 		}
 	}
-	isNew := t.foundedWithQuota()
+	isNew := t.isNewWithQuota()
 	if isNew {
-		t.config.StateQuota = placement.QuotaAuto // unless the new level is too low for it
+		t.config.StateQuota = placement.QuotaAuto // raisedConfig clears it if the new level has no quota
 	}
 	if t.level < feature.Steady && b.Level >= feature.Steady {
-		t.beginProofs()
+		t.doubtExistingOrphans()
 	}
 	t.config = raisedConfig(t.config, t.level, b.Level)
 	t.level = b.Level
-	t.leaseChanged()
+	t.raiseLeaseMax()
 	for _, s := range t.unlisted.all() {
 		t.updateForeign(s.Chain)
 	}
-	t.touchConfig()
+	t.bumpConfigGen()
 	if isNew && t.level >= feature.Told {
-		t.recordFounder()
+		t.recordFirstLeader()
 	}
 	return Result{}
 }
 
-// raisedConfig returns c with defaults for the settings that the levels after from add.
+// raisedConfig returns the configuration after the feature level is raised, with defaults for the new
+// settings.
 func raisedConfig(c placement.Config, from, to int) placement.Config {
 	if from < VersionsLevel {
 		c.DeleteGrace = placement.DefaultConfig().DeleteGrace
@@ -266,7 +274,7 @@ func raisedConfig(c placement.Config, from, to int) placement.Config {
 func (t *tx) releaseGuard(*ReleaseGuard) Result {
 	if t.guard != nil {
 		t.guard = nil
-		t.touchConfig()
+		t.bumpConfigGen()
 		t.adoptAfterGuard()
 	}
 	return Result{}
@@ -275,16 +283,16 @@ func (t *tx) releaseGuard(*ReleaseGuard) Result {
 // heartbeatMax bounds the heartbeat, so that elections finish in reasonable time.
 const heartbeatMax = time.Minute
 
-// setHeartbeat does not change the generation of the configuration: no decision depends on
-// the heartbeat.
+// setHeartbeat stores the heartbeat timeout of the voters. The configuration keeps its generation, because
+// no decision depends on the heartbeat.
 func (t *tx) setHeartbeat(b *SetHeartbeat) Result {
 	if b.Timeout <= 0 || b.Timeout > heartbeatMax {
 		return refuse(placement.Invalid, "heartbeat: %v is not above 0s and at most %v", b.Timeout, heartbeatMax)
 	}
 	if b.Timeout != t.heartbeat.Timeout {
 		t.heartbeat = placement.Heartbeat{Timeout: b.Timeout, Reason: t.op.Reason, Since: t.now}
-		t.leaseChanged()
-		t.changed(Change{Revision: t.nextRevision(), Kind: ChangeConfig})
+		t.raiseLeaseMax()
+		t.noteChange(Change{Revision: t.nextRevision(), Kind: ChangeConfig})
 	}
 	return Result{}
 }
@@ -295,7 +303,7 @@ func (t *tx) force(b *Force) Result {
 	if c == nil {
 		return unknownChain(b.Chain)
 	}
-	v := t.live()
+	v := t.liveView()
 	if b.From == "" && b.To == "" {
 		return refuse(placement.Invalid, "from: give from, to, or both")
 	}
@@ -325,8 +333,8 @@ func (t *tx) force(b *Force) Result {
 	return Result{Chain: c}
 }
 
-// mayIsolateForced checks that a forced move to a named node can keep the chain's isolation. If it
-// names no victim, any copy may make way.
+// mayIsolateForced checks that a forced move to a named node can satisfy the chain's Spec.Isolate. If the
+// move names no victim, it is enough that the eviction of any one holder would.
 func mayIsolateForced(v *placement.View, c *placement.Chain, b *Force) placement.Verdict {
 	for i := 0; b.From == "" && i < len(c.Holders); i++ {
 		if v.Isolated(c, c.Holders[i].Node, v.Node(b.To)) {

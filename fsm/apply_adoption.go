@@ -35,16 +35,16 @@ func (s *state) drainAgain(id placement.NodeID) {
 // adoptReported lets a chain that has never had a copy adopt the reported ones, unless they
 // differ.
 func (t *tx) adoptReported(id placement.ChainID) {
-	old := t.withCopies(id)
+	old := t.nonPoolChain(id)
 	if old == nil || old.EverReady || old.Spec.Acks != nil || t.guard != nil {
 		return
 	}
 	// Ignore copies without content that this cluster made, if others have data: they were
 	// meant to be the chain's first copy.
 	hasAcks := func(s UnlistedCopy) bool { return s.Data != "" }
-	all := slices.DeleteFunc(t.unlisted.ofUse(id, t.tombstones), hasAcks)
-	all = without(all, func(s UnlistedCopy) bool { return s.ofCluster() && s.SHA256 == "" })
-	if copies, verdict := choose(all, id, ""); verdict.OK() && len(copies) > 0 && t.adapterWith(copies) == "" {
+	all := slices.DeleteFunc(t.unlisted.usable(id, t.tombstones), hasAcks)
+	all = withoutUnlessAll(all, func(s UnlistedCopy) bool { return s.madeByCluster() && s.SHA256 == "" })
+	if copies, verdict := chooseCopies(all, id, ""); verdict.OK() && len(copies) > 0 && t.adapterWith(copies) == "" {
 		c := old.Clone()
 		t.adoptCopies(c, copies)
 		t.noteAdopted(c, copies[0], false)
@@ -52,8 +52,8 @@ func (t *tx) adoptReported(id placement.ChainID) {
 	}
 }
 
-// adapterWith returns a node with an adapter that has one of the copies, or "". Only the chain that such a
-// copy was made for can use it.
+// adapterWith returns a node that has one of the copies and runs an adapter, or "". An adapter's copy
+// belongs to a database, so an ordinary chain cannot adopt it.
 func (t *tx) adapterWith(copies []UnlistedCopy) placement.NodeID {
 	for _, s := range copies {
 		if t.level >= placement.ReplicationLevel && t.node(s.Node).HasAdapter() {
@@ -76,31 +76,35 @@ func (t *tx) adoptAfterGuard() {
 	}
 }
 
-// existing returns the copies that a chain can adopt. See choose.
-func (u unlistedCopies) existing(id placement.ChainID, from placement.NodeID, deleted tombstones) ([]UnlistedCopy, placement.Verdict) {
-	empty := func(s UnlistedCopy) bool { return s.ofCluster() && s.SHA256 == "" && s.SizeBytes == 0 }
-	return choose(without(u.ofUse(id, deleted), empty), id, from)
+// adoptable returns the copies that a chain can adopt. See chooseCopies.
+func (u unlistedCopies) adoptable(
+	id placement.ChainID, from placement.NodeID, deleted tombstones,
+) ([]UnlistedCopy, placement.Verdict) {
+	empty := func(s UnlistedCopy) bool { return s.madeByCluster() && s.SHA256 == "" && s.SizeBytes == 0 }
+	return chooseCopies(withoutUnlessAll(u.usable(id, deleted), empty), id, from)
 }
 
-// without returns all copies except those for which ignore returns true. If it would ignore
+// withoutUnlessAll returns all copies except those for which ignore returns true. If it would ignore
 // every copy, without returns them all.
-func without(all []UnlistedCopy, ignore func(UnlistedCopy) bool) []UnlistedCopy {
+func withoutUnlessAll(all []UnlistedCopy, ignore func(UnlistedCopy) bool) []UnlistedCopy {
 	if slices.ContainsFunc(all, func(s UnlistedCopy) bool { return !ignore(s) }) {
 		return slices.DeleteFunc(all, ignore)
 	}
 	return all
 }
 
-// ofUse returns the copies of a chain, except those to be discarded and those of a deleted
+// usable returns the copies of a chain, except those to be discarded and those of a deleted
 // chain with the same id.
-func (u unlistedCopies) ofUse(id placement.ChainID, deleted tombstones) []UnlistedCopy {
-	return slices.DeleteFunc(u.of(id), func(s UnlistedCopy) bool { return s.Verdict == CopyDiscard || s.deletedWith(deleted) })
+func (u unlistedCopies) usable(id placement.ChainID, deleted tombstones) []UnlistedCopy {
+	return slices.DeleteFunc(u.of(id), func(s UnlistedCopy) bool {
+		return s.Verdict == CopyDiscard || s.isDeleted(deleted)
+	})
 }
 
-// choose returns the copies that a chain can adopt, at most one per node, all with the same
-// bytes. If their content differs, or may differ because hashes are missing, from must name
-// the node with the right copy, unless they are versions that one cluster made, and can be ordered.
-func choose(all []UnlistedCopy, id placement.ChainID, from placement.NodeID) ([]UnlistedCopy, placement.Verdict) {
+// chooseCopies returns the copies that a chain can adopt: at most one per node, all with the same bytes. If
+// the copies differ, or have no hashes to compare, the argument from must name the node with the right one.
+// The exception is versions that one cluster made in a known order, of which the newest wins.
+func chooseCopies(all []UnlistedCopy, id placement.ChainID, from placement.NodeID) ([]UnlistedCopy, placement.Verdict) {
 	var chosen *UnlistedCopy
 	for i := range all {
 		if s := &all[i]; from == "" && chosen == nil || s.Node == from {
@@ -116,26 +120,28 @@ func choose(all []UnlistedCopy, id placement.ChainID, from placement.NodeID) ([]
 	right := *chosen
 	choice := slices.DeleteFunc(slices.Clone(all), func(s UnlistedCopy) bool { return from != "" && s.Node != from })
 	mixed := slices.ContainsFunc(choice, func(s UnlistedCopy) bool { return s.Origin != right.Origin })
-	if mixed && from != "" { // take those of this cluster, or else of any one; the others stay listed
+	if mixed && from != "" { // choose one origin, preferably this cluster
 		right = slices.MinFunc(choice, func(a, b UnlistedCopy) int { return strings.Compare(a.Origin, b.Origin) })
 		choice = slices.DeleteFunc(choice, func(s UnlistedCopy) bool { return s.Origin != right.Origin })
 	}
 	latest, ordered := newestCopy(choice)
-	unknown := slices.ContainsFunc(all, func(s UnlistedCopy) bool { return !s.ofCluster() })
+	unknown := slices.ContainsFunc(all, func(s UnlistedCopy) bool { return !s.madeByCluster() })
 	ordered = ordered && (from != "" || (!unknown && !mixed))
 	if ordered {
 		right = latest
 	}
 	same := func(s UnlistedCopy) bool { return s == right || s.SHA256 != "" && s.SHA256 == right.SHA256 }
 	if i := slices.IndexFunc(all, func(s UnlistedCopy) bool { return !same(s) }); i >= 0 && from == "" && !ordered {
-		return nil, placement.Refuse(placement.CopiesDiffer, "chain %s exists on several nodes with different or unknown content: %s; say which is right (--from NODE)", id, describe(all))
+		return nil, placement.Refuse(placement.CopiesDiffer,
+			"chain %s exists on several nodes with different or unknown content: %s; say which is right (--from NODE)",
+			id, describeCopies(all))
 	}
 	copies := slices.DeleteFunc(all, func(s UnlistedCopy) bool { return !same(s) })
 	return slices.CompactFunc(copies, func(a, b UnlistedCopy) bool { return a.Node == b.Node }), placement.Verdict{}
 }
 
-// describe lists copies for an error message.
-func describe(copies []UnlistedCopy) string {
+// describeCopies lists copies for an error message.
+func describeCopies(copies []UnlistedCopy) string {
 	var b strings.Builder
 	for i, s := range copies {
 		if i > 0 {
@@ -163,8 +169,8 @@ func (t *tx) adoptCopies(c *placement.Chain, copies []UnlistedCopy) {
 		c.Content = &placement.Content{Version: t.nextRevision(), SHA256: s.SHA256, Size: s.SizeBytes}
 	}
 	for _, h := range slices.Clone(c.Holders) {
-		if m := moveTo(c, h.Node, h.Epoch); h.Phase == placement.Pulling && m != nil { // pulling nothing, or other content
-			t.callOff(c, m, placement.ReasonSuperseded, "the chain adopts the copy on node "+string(copies[0].Node))
+		if m := moveTo(c, h.Node, h.Epoch); h.Phase == placement.Pulling && m != nil { // not the adopted content
+			t.cancelOpenMove(c, m, placement.ReasonSuperseded, "the chain adopts the copy on node "+string(copies[0].Node))
 			if first && !slices.ContainsFunc(copies, func(s UnlistedCopy) bool { return s.Node == h.Node }) {
 				t.doubtFirstCopy(c.ID, h)
 			}
@@ -210,8 +216,9 @@ func (t *tx) adoptCopies(c *placement.Chain, copies []UnlistedCopy) {
 	}
 }
 
-// doubtFirstCopy is called when a chain adopts other data than the first copy h. A runner may have made that from
-// nothing by now. Without a hash, it would pass for a copy of the adopted data.
+// doubtFirstCopy marks a chain's unfinished first copy as doubted, because the chain adopts existing data
+// instead. A runner may already have created that copy empty. Without a hash, it could later be mistaken
+// for a copy of the adopted data.
 func (t *tx) doubtFirstCopy(id placement.ChainID, h placement.Holder) {
 	if t.level >= feature.Steady && t.node(h.Node).HasRunner() {
 		t.unlisted.set(UnlistedCopy{Node: h.Node, Chain: id, Epoch: h.Epoch, Verdict: CopyWait, Doubted: true})
@@ -224,7 +231,7 @@ func (t *tx) askForInventory(id placement.NodeID) {
 	n := *t.node(id)
 	n.Inventoried = false
 	t.putNode(&n)
-	t.listedAt(id, t.rev)
+	t.setMinInventory(id, t.rev)
 }
 
 // endAdoption cancels pending adoptions because the chain gets other content.
@@ -237,8 +244,9 @@ func (t *tx) endAdoption(id placement.ChainID) {
 	}
 }
 
-// forgetAdoption is called when c is deleted. A node may have adopted its copy without
-// having reported it, and then drops it, so the node must send a new inventory.
+// forgetAdoption forgets the pending adoptions of a chain that is deleted, and asks their nodes for a new
+// inventory. A node may have finished the adoption without reporting it, so the state no longer knows what
+// the node has.
 func (t *tx) forgetAdoption(c *placement.Chain) {
 	for _, s := range t.unlisted.of(c.ID) {
 		if s.Verdict != CopyAdopt || t.level < feature.Adoption {
@@ -252,29 +260,29 @@ func (t *tx) forgetAdoption(c *placement.Chain) {
 	}
 }
 
-// adopting reports whether node has yet to move its existing copy of c to the holder's
-// epoch.
-func (t *tx) adopting(c *placement.Chain, node placement.NodeID) bool {
-	return t.unlisted.adopted(node, c.ID)
+// isAdopting reports whether the node has an existing copy of the chain that it has been told to adopt, but
+// has not reported ready yet.
+func (t *tx) isAdopting(c *placement.Chain, node placement.NodeID) bool {
+	return t.unlisted.isAdopting(node, c.ID)
 }
 
 // Adopts reports whether node is taking over a copy of a chain that it has already.
 func (v *View) Adopts(node placement.NodeID, chain placement.ChainID) bool {
-	return v.unlisted.adopted(node, chain)
+	return v.unlisted.isAdopting(node, chain)
 }
 
-func (u unlistedCopies) adopted(node placement.NodeID, chain placement.ChainID) bool {
+func (u unlistedCopies) isAdopting(node placement.NodeID, chain placement.ChainID) bool {
 	return slices.ContainsFunc(u.on(node, chain), func(s UnlistedCopy) bool { return s.Verdict == CopyAdopt })
 }
 
-// forgetSuperseded forgets the unlisted copies of a chain on a node that now has a ready
-// one: the adopted copy has become that one, and the node drops older ones itself.
+// forgetSuperseded forgets a chain's unlisted copies on a node whose copy has just become ready. An adopted
+// copy is now the ready one, and the node deletes older copies by itself.
 func (t *tx) forgetSuperseded(c *placement.Chain, node placement.NodeID) {
 	for _, s := range t.unlisted.on(node, c.ID) {
 		if s.Verdict == CopyDiscard && (t.hasNoTask(c, node) || t.level >= feature.Steady) {
 			continue
 		}
-		if t.level >= feature.Adoption && (s.Verdict == CopyAdopt || !s.unrelated() || s.GivesWay) {
+		if t.level >= feature.Adoption && (s.Verdict == CopyAdopt || !s.isUnproven() || s.GivesWay) {
 			t.unlisted.delete(s)
 		}
 		if s.Interrupted {

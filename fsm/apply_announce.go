@@ -9,7 +9,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// NewAnnounce returns the operation with which the process of n describes its node.
+// NewAnnounce returns the operation with which a node's process registers.
 func NewAnnounce(n *placement.Node) *Announce {
 	a := &Announce{
 		Node: n.ID, Instance: n.Instance, Process: n.Process, Role: n.Role, Zone: n.Zone, Rack: n.Rack,
@@ -58,30 +58,31 @@ func (a *Announce) AtLevel(level int) *Announce {
 	return &known
 }
 
-// RecordedIn reports whether n has the announced fields that [Announce.AtLevel] may leave out. It lacks
-// them if it was announced at a lower feature level.
+// RecordedIn reports whether the node's record has the announced fields that [Announce.AtLevel] may leave
+// out. The record lacks them if the node registered at a lower feature level.
 func (a *Announce) RecordedIn(n *placement.Node) bool {
 	return n.NonVoter == a.NonVoter && n.Rack == a.Rack && n.LoadCapacity == a.LoadCapacity &&
 		slices.Equal(n.Resources, resourcesFromRecords(a.Resources)) &&
 		a.NeedsQuotaLevel() == needQuotaLevel(n.Labels, n.Capabilities)
 }
 
-// NeedsQuotaLevel reports whether the announcement has a key with a prefix, or a number with a spelling.
+// NeedsQuotaLevel reports whether the announcement needs [placement.QuotaLevel]: it has a prefixed key such
+// as example.com/disk, or a numeric capability that keeps its original text, such as 10G.
 func (a *Announce) NeedsQuotaLevel() bool {
 	return needQuotaLevel(labelsFromRecords(a.Labels), capabilitiesFromRecords(a.Numbers, a.Texts))
 }
 
 func needQuotaLevel(labels placement.Labels, capabilities placement.Capabilities) bool {
-	return hasPrefixedKeys(labels, capabilities) || slices.ContainsFunc(capabilities, isSpelled)
+	return hasPrefixedKeys(labels, capabilities) || slices.ContainsFunc(capabilities, isNumberWithText)
 }
 
-func isSpelled(c placement.Capability) bool { return c.IsNumber && c.Text != "" }
+func isNumberWithText(c placement.Capability) bool { return c.IsNumber && c.Text != "" }
 
-// numberOrText returns what builds below [placement.QuotaLevel] make of a spelling: a number of 1.10, but
-// a text of 10G.
+// numberOrText reduces a capability that has both a number and a text to what builds below
+// [placement.QuotaLevel] would parse: "1.10" becomes a number, and "10G" a text.
 func numberOrText(c placement.Capability) placement.Capability {
 	switch {
-	case !isSpelled(c):
+	case !isNumberWithText(c):
 	case placement.CheckExpression("n>"+c.Text) == nil:
 		c.Text = ""
 	default:
@@ -103,8 +104,8 @@ func hasPrefixedKeys(labels placement.Labels, capabilities placement.Capabilitie
 func isPrefixedLabel(l placement.Label) bool           { return strings.Contains(l.Key, "/") }
 func isPrefixedCapability(c placement.Capability) bool { return strings.Contains(c.Key, "/") }
 
-// describe sets the fields of n that its process announces.
-func (a *Announce) describe(n *placement.Node) {
+// copyTo sets the fields of n that its process announces.
+func (a *Announce) copyTo(n *placement.Node) {
 	n.Instance, n.Role, n.Zone, n.Labels = a.Instance, a.Role, a.Zone, labelsFromRecords(a.Labels)
 	n.Addresses, n.CapacityBytes = placement.Addresses(a.Addresses), a.CapacityBytes
 	n.Version, n.FeatureLevel, n.Capabilities = a.Version, a.FeatureLevel, capabilitiesFromRecords(a.Numbers, a.Texts)

@@ -7,8 +7,8 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// SetCondition records something that is wrong with a node, as the leader observed it or the node
-// reported it. An empty Why ends the condition. Level 8.
+// SetCondition records something that is wrong with a node, as the leader observed it or the node reported
+// it. An empty Why ends the condition. Added in feature level 8.
 type SetCondition struct {
 	Node        placement.NodeID        `cbor:"1,keyasint"`
 	Incarnation placement.Incarnation   `cbor:"2,keyasint"`
@@ -60,7 +60,8 @@ func endCondition(n *placement.Node, kind placement.ConditionKind) {
 }
 
 // conditionChange returns the first condition that has begun or ended, as a reason for the history. The
-// name is empty if there is none. The cause of a state is recorded with that state.
+// name is empty if there is none. ConditionFailing is skipped, because it is recorded with the change of
+// the node's state.
 func conditionChange(was, is *placement.Node) placement.Reason {
 	for _, c := range is.Conditions {
 		if c.Kind != placement.ConditionFailing && was.Condition(c.Kind) == nil {

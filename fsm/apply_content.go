@@ -9,7 +9,8 @@ import (
 // (docs/internals/rules.md#s3).
 func (t *tx) commitContent(b *CommitContent) Result { return t.commitOrRefuse(b, false) }
 
-// commitOrRefuse is commitContent. With keep, the replaced content stays on disk for a while.
+// commitOrRefuse commits an upload, or remembers that it was refused. If keep is true, the replaced content
+// stays on disk as a version.
 func (t *tx) commitOrRefuse(b *CommitContent, keep bool) Result {
 	r := t.tryCommit(b, keep)
 	if !r.OK() {
@@ -34,7 +35,7 @@ func (t *tx) tryCommit(b *CommitContent, keep bool) Result {
 		return refused(verdict)
 	}
 	switch {
-	case b.Token != 0 && b.Token <= t.past.of(b.Chain).fenced:
+	case b.Token != 0 && b.Token <= t.past.of(b.Chain).fencedToken:
 		return refuse(placement.StaleToken, "the content of chain %s was replaced after token %d was granted; give the chain back", b.Chain, b.Token)
 	case !isSHA256(b.SHA256):
 		return refuse(placement.Invalid, "sha256: %.80q is not a lower-case hexadecimal SHA-256", b.SHA256)
@@ -67,13 +68,13 @@ func (t *tx) tryCommit(b *CommitContent, keep bool) Result {
 			t.endAdoption(c.ID)
 			t.setForeign(c)
 		}
-		t.refresh(c, stored)
-	} else if t.past.of(c.ID).search != 0 { // the client had the lost content
+		t.refreshHolders(c, stored)
+	} else if t.past.of(c.ID).searchSince != 0 { // the client has uploaded the lost content again
 		t.noteCommit(old, b, false)
 	}
 	for _, node := range stored {
 		if h := c.Holder(node); h.Phase == placement.Pulling {
-			t.copyReady(c, node, b.Size)
+			t.markReady(c, node, b.Size)
 		} else {
 			t.confirm(c, h, b.Size)
 		}
@@ -93,7 +94,7 @@ func (t *tx) awaitContent(b *AwaitContent) Result {
 	if verdict := old.MayHaveContent(); !verdict.OK() {
 		return refused(verdict)
 	}
-	v := t.live()
+	v := t.liveView()
 	isNew := old.Content == nil && v.Missing(old) > 0
 	if old.AwaitsContent || !isNew && (!old.EverReady || v.LiveCount(old) > 0) {
 		return Result{Chain: old}
@@ -120,9 +121,9 @@ func (t *tx) storedBy(c *placement.Chain, copies []StoredCopy) []placement.NodeI
 	return nodes
 }
 
-// refresh makes every other holder pull the new content, outside the budgets. Lost holders
-// pull only once they are back (docs/internals/rules.md#s3).
-func (t *tx) refresh(c *placement.Chain, stored []placement.NodeID) {
+// refreshHolders makes the holders that did not store an upload pull the new content, regardless of the
+// limits on concurrent moves. Lost holders pull only once they are back (docs/internals/rules.md#s3).
+func (t *tx) refreshHolders(c *placement.Chain, stored []placement.NodeID) {
 	for i := range c.Holders {
 		h := &c.Holders[i]
 		switch {

@@ -10,6 +10,11 @@ import (
 
 // decide checks a decision of the scheduler against the current state, then applies it or
 // records the refusal.
+//
+// The scheduler plans on a view that may be outdated when the entry commits, so every placement rule is
+// checked again here. For example, the scheduler plans a move from n1 to n2, and an operator cordons n2
+// before the decision reaches the log. Every node then refuses the decision in the same way, and the leader
+// plans again.
 func (t *tx) decide(b *Decide) Result {
 	d := b.Decision.decision()
 	old := t.chain(d.Chain)
@@ -30,7 +35,7 @@ func (t *tx) decide(b *Decide) Result {
 	case placement.KindComplete:
 		verdict = t.completeWaiting(c, d)
 	case placement.KindCallOff:
-		verdict = t.callOffMove(c, d)
+		verdict = t.cancelByScheduler(c, d)
 	case placement.KindDrop:
 		verdict = t.dropSurplus(c, d)
 	case placement.KindHandOver:
@@ -47,7 +52,8 @@ func (t *tx) decide(b *Decide) Result {
 	return Result{Chain: c}
 }
 
-// checkDecision refuses a decision about c that is too large, or was made in another state.
+// checkDecision refuses a decision whose texts are too long, or whose chain or configuration has changed
+// since it was planned.
 func (t *tx) checkDecision(c *placement.Chain, d *placement.Decision) Result {
 	if len(d.Kind)+len(d.Cause)+len(d.Mode)+len(d.Reason.Name)+len(d.Reason.Detail) > ReasonMax ||
 		len(d.ScoredBy) > ReasonMax || max(len(d.From), len(d.To), len(d.Source)) > placement.NodeIDMax {
@@ -79,10 +85,10 @@ func (t *tx) internIDs(c *placement.Chain, d placement.Decision) placement.Decis
 	return d
 }
 
-// assign adds a holder for a missing copy: a repair, a chain's first copy, or the refill of
-// an evict-first move.
+// assign adds a holder for a missing copy: a repair, a chain's first copy, or the new copy of an
+// evict-first move.
 func (t *tx) assign(c *placement.Chain, d placement.Decision) placement.Verdict {
-	v := t.live()
+	v := t.liveView()
 	if verdict := v.MayAssign(c, &d); !verdict.OK() {
 		return verdict
 	}
@@ -93,7 +99,7 @@ func (t *tx) assign(c *placement.Chain, d placement.Decision) placement.Verdict 
 	} else {
 		if refill != nil {
 			// The recorded target is no longer eligible: continue as an ordinary repair.
-			t.callOff(c, refill, placement.ReasonTargetLost, "node "+string(refill.To)+" is no target any more")
+			t.cancelOpenMove(c, refill, placement.ReasonTargetLost, "node "+string(refill.To)+" is no target any more")
 			d.Move = 0
 		}
 		d.Cause, d.From = placement.CauseRepair, ""
@@ -106,8 +112,8 @@ func (t *tx) assign(c *placement.Chain, d placement.Decision) placement.Verdict 
 	if t.level >= feature.Steady {
 		t.assigned++
 	}
-	t.record(c, d, placement.Accepted)
-	t.readyAtOnce(c, d.To)
+	t.recordDecision(c, d, placement.Accepted)
+	t.markReadyIfEmpty(c, d.To)
 	return placement.Verdict{}
 }
 
@@ -121,11 +127,11 @@ func (t *tx) addHolder(c *placement.Chain, d placement.Decision) placement.Epoch
 	return epoch
 }
 
-// readyAtOnce makes a new copy ready if its node has nothing to do for it.
-func (t *tx) readyAtOnce(c *placement.Chain, node placement.NodeID) {
-	v := t.live()
+// markReadyIfEmpty marks a new copy ready at once if its node has nothing to pull or create.
+func (t *tx) markReadyIfEmpty(c *placement.Chain, node placement.NodeID) {
+	v := t.liveView()
 	if h := c.Holder(node); h != nil && h.Phase == placement.Pulling && v.ReadyAtOnce(c, node) {
-		t.copyReady(c, node, 0)
+		t.markReady(c, node, 0)
 	}
 }
 
@@ -134,7 +140,7 @@ func (t *tx) addMove(c *placement.Chain, d placement.Decision, m placement.Move)
 	m.ID, m.From, m.To = placement.MoveID(t.nextRevision()), d.From, d.To
 	m.ScoreFrom, m.ScoreTo = d.ScoreFrom, d.ScoreTo
 	m.Opened, m.Deadline = t.now, t.now.Add(t.config.MoveDeadline)
-	v := t.live()
+	v := t.liveView()
 	m.BytesTotal = v.SizeOf(c)
 	if m.Phase == "" {
 		m.Phase = placement.MovePulling
@@ -144,7 +150,7 @@ func (t *tx) addMove(c *placement.Chain, d placement.Decision, m placement.Move)
 
 // openMove opens a move with a victim and starts the cooldown (docs/internals/rules.md#s7, #s9).
 func (t *tx) openMove(c *placement.Chain, d placement.Decision) placement.Verdict {
-	v := t.live()
+	v := t.liveView()
 	if verdict := v.MayMove(c, &d); !verdict.OK() {
 		return verdict
 	}
@@ -167,15 +173,15 @@ func (t *tx) openMove(c *placement.Chain, d placement.Decision) placement.Verdic
 	}
 	t.addMove(c, d, m)
 	t.countOpened(c, &d)
-	t.stamp(c, d.Cause, d.From, d.To)
-	t.record(c, d, placement.Accepted)
-	t.dequeue(func(f placement.Forced) bool { return f.ID == d.Forced })
-	t.readyAtOnce(c, d.To)
+	t.startCooldown(c, d.Cause, d.From, d.To)
+	t.recordDecision(c, d, placement.Accepted)
+	t.dequeueForced(func(f placement.Forced) bool { return f.ID == d.Forced })
+	t.markReadyIfEmpty(c, d.To)
 	return placement.Verdict{}
 }
 
-// dequeue removes forced moves from the queue.
-func (t *tx) dequeue(which func(placement.Forced) bool) {
+// dequeueForced removes forced moves from the queue.
+func (t *tx) dequeueForced(which func(placement.Forced) bool) {
 	if slices.ContainsFunc(t.forced, which) {
 		t.forced = slices.DeleteFunc(slices.Clone(t.forced), which) // views share the old list
 	}
@@ -187,24 +193,24 @@ func (t *tx) completeWaiting(c *placement.Chain, d placement.Decision) placement
 	if m == nil || m.Phase != placement.MoveWaiting {
 		return placement.Refuse(placement.NoMove, "chain %s has no waiting move %d", c.ID, d.Move)
 	}
-	v := t.live()
+	v := t.liveView()
 	if verdict := v.Guarded(); !verdict.OK() {
 		return verdict
 	}
 	if verdict := v.MayComplete(c, m); !verdict.OK() {
 		return verdict
 	}
-	t.complete(c, m)
+	t.completeMove(c, m)
 	return placement.Verdict{}
 }
 
-// callOffMove cancels a move at the scheduler's request.
-func (t *tx) callOffMove(c *placement.Chain, d placement.Decision) placement.Verdict {
+// cancelByScheduler cancels a move at the scheduler's request.
+func (t *tx) cancelByScheduler(c *placement.Chain, d placement.Decision) placement.Verdict {
 	m := c.MoveByID(d.Move)
 	if m == nil || !m.MayCallOff() {
 		return placement.Refuse(placement.NoMove, "chain %s has no move %d to call off", c.ID, d.Move)
 	}
-	v := t.live()
+	v := t.liveView()
 	switch {
 	case d.Reason.Name == placement.ReasonDeadline && !v.Overdue(m):
 		return placement.Refuse(placement.StaleDecision, "move %d has progressed", d.Move)
@@ -214,26 +220,26 @@ func (t *tx) callOffMove(c *placement.Chain, d placement.Decision) placement.Ver
 	if d.Reason.Name == placement.ReasonDeadline && m.ToEpoch != 0 {
 		sourceless := t.keepsVersions(m.To) && c.Content != nil && v.LiveCount(c) == 0
 		if c.AwaitsContent || sourceless {
-			c.AwaitsContent = false // the client has not come back, which is not the fault of the node
+			c.AwaitsContent = false // the data never arrived, which is not the target's fault
 		} else {
-			t.failedTarget(c, m.To, "no progress until the deadline", false)
+			t.noteTargetFailure(c, m.To, "no progress until the deadline", false)
 		}
 	}
 	if d.Reason.Name == placement.ReasonTooSlow && t.level >= feature.Steady {
-		t.leaveSlowTarget(c, m.To)
+		t.avoidSlowTarget(c, m.To)
 	}
-	t.callOff(c, m, d.Reason.Name, d.Reason.Detail)
+	t.cancelOpenMove(c, m, d.Reason.Name, d.Reason.Detail)
 	return placement.Verdict{}
 }
 
 // dropSurplus removes a surplus copy: a lost holder is removed at once, any other is told
 // to drop its copy.
 func (t *tx) dropSurplus(c *placement.Chain, d placement.Decision) placement.Verdict {
-	v := t.live()
+	v := t.liveView()
 	if verdict := v.MayDropSurplus(c, d.From); !verdict.OK() {
 		return verdict
 	}
-	t.record(c, d, placement.Accepted)
+	t.recordDecision(c, d, placement.Accepted)
 	if h := c.Holder(d.From); h.Lost {
 		if h.Unsaved {
 			t.keepUnsaved(c, h)

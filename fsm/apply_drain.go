@@ -9,8 +9,8 @@ import (
 // deadline. A drain-failed node gets no new copies and keeps those that it has. Moves that
 // are open at the deadline still finish.
 
-// drainOf returns what a node has at the start of a drain, when its eligibility becomes to.
-// A drain that is already running keeps its start.
+// drainOf returns Node.Drain for a node whose eligibility changes: the start time, copies and bytes of a
+// drain, or zero if the node does not drain. A drain that is already running keeps its values.
 func (t *tx) drainOf(old *placement.Node, to placement.Eligibility) placement.Drain {
 	switch {
 	case t.level < feature.Drains || to != placement.Draining:
@@ -18,20 +18,20 @@ func (t *tx) drainOf(old *placement.Node, to placement.Eligibility) placement.Dr
 	case old.Eligibility == placement.Draining && old.Drain != placement.Drain{}:
 		return old.Drain
 	}
-	v := t.live()
+	v := t.liveView()
 	u := v.Usage(old.ID)
 	return placement.Drain{Began: t.now, Copies: u.Pulling + u.Ready + u.Dropping, Bytes: u.UsedBytes}
 }
 
-// endDrain marks a draining node as drained once it holds nothing. From level 3 on, this
-// also applies if the last copies leave after the deadline.
+// endDrain marks a draining node as drained once it holds nothing. From feature level 3 on, this also
+// applies if the last copies leave after the deadline.
 func (s *state) endDrain(id placement.NodeID) {
 	n := s.node(id)
 	if n == nil ||
 		n.Eligibility != placement.Draining && (n.Eligibility != placement.DrainFailed || s.level < feature.Drains) {
 		return
 	}
-	v := s.live()
+	v := s.liveView()
 	empty := true
 	v.ChainsOn(id, func(*placement.Chain, *placement.Holder) bool {
 		empty = false

@@ -32,9 +32,8 @@ func TestDrainBegan(t *testing.T) {
 	}
 }
 
-// From level 3 on, a drain must also end as drained if the last copies leave without a
-// report of the node: after the deadline, or because the node is dead and its lost copies
-// have been replaced.
+// From feature level 3 on, a drain must also end as drained if the last copies leave without a report of
+// the node: after the deadline, or because the node is dead and its lost copies have been replaced.
 func TestDrainEndsLate(t *testing.T) {
 	for level, want := range map[int][2]placement.Eligibility{
 		2: {placement.DrainFailed, placement.Draining},
@@ -87,8 +86,7 @@ func TestDrainKeepsDesiredCopies(t *testing.T) {
 	}
 }
 
-// From level 3 on, balance moves into a node must not keep a drain waiting: it may open one
-// more.
+// From feature level 3 on, balance moves into a node must not keep a drain waiting: it may open one more.
 func TestDrainBesideBalance(t *testing.T) {
 	for _, level := range []int{2, 3} {
 		r := newRigAt(t, level, "a", "b", "c")

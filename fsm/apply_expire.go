@@ -11,21 +11,21 @@ import (
 // forced moves, tombstones, and drain deadlines.
 func (s *state) expire() {
 	s.expireRequests()
-	if s.freezing != nil && s.freezing.Until != placement.Never && s.now >= s.freezing.Until {
-		s.freezing = nil
-		s.touchConfig()
+	if s.freeze != nil && s.freeze.Until != placement.Never && s.now >= s.freeze.Until {
+		s.freeze = nil
+		s.bumpConfigGen()
 	}
 	if s.pause != nil && s.now >= s.pause.Until {
 		s.pause = nil
-		s.touchConfig()
+		s.bumpConfigGen()
 	}
 	late := func(f placement.Forced) bool { return s.now >= f.Expires }
 	if slices.ContainsFunc(s.forced, late) {
 		s.forced = slices.DeleteFunc(slices.Clone(s.forced), late)
 		s.nextRevision()
 	}
-	if second := s.now / placement.Time(time.Second); second != s.swept {
-		s.swept = second
+	if second := s.now / placement.Time(time.Second); second != s.lastSweep {
+		s.lastSweep = second
 		s.sweep()
 	}
 }
@@ -65,7 +65,7 @@ func (s *state) sweep() {
 	}
 	var over []placement.NodeID
 	s.nodes.Scan(func(id placement.NodeID, n *placement.Node) bool {
-		if s.absenceOver(n) {
+		if s.isAbsenceOver(n) {
 			over = append(over, id)
 		}
 		return true

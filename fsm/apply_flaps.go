@@ -41,7 +41,7 @@ func WhyQuarantined(n *placement.Node) string {
 	case len(n.Falls) == flapsMax:
 		return fmt.Sprintf("it failed or restarted %d times within %.0f minutes", flapsMax, flapWindow.Minutes())
 	}
-	// Failed pulls leave one fall, but so does a node that flapped long ago and has failed again.
+	// A short Falls list is ambiguous: pulls have failed, or the node flapped long ago and has failed again.
 	return fmt.Sprintf("it failed to pull the copies of %d chains in a row, or it keeps failing", failedPullsMax)
 }
 

@@ -2,10 +2,10 @@ package fsm
 
 import "github.com/holdfast-cluster/holdfast/placement"
 
-// record appends a decision and its verdict to the history, which keeps [HistoryMax]
+// recordDecision appends a decision and its verdict to the history, which keeps [HistoryMax]
 // records, and links the chain to it. c must be a writable clone, or nil for a decision
 // about an owner.
-func (t *tx) record(c *placement.Chain, d placement.Decision, verdict placement.Code) {
+func (t *tx) recordDecision(c *placement.Chain, d placement.Decision, verdict placement.Code) {
 	at := t.nextRevision()
 	r := placement.Record{
 		Revision: at, Decision: d, Verdict: verdict,
@@ -21,7 +21,7 @@ func (t *tx) record(c *placement.Chain, d placement.Decision, verdict placement.
 	if c != nil {
 		c.LastDecision = at
 	}
-	t.changed(Change{Revision: at, Kind: ChangeDecision, ID: string(d.Chain), Pool: d.Pool()})
+	t.noteChange(Change{Revision: at, Kind: ChangeDecision, ID: string(d.Chain), Pool: d.Pool()})
 }
 
 // recordRefusal records a refusal, unless the chain's last record is the same one: a
@@ -37,6 +37,6 @@ func (t *tx) recordRefusal(d placement.Decision, verdict placement.Code) {
 		return
 	}
 	c := old.Clone()
-	t.record(c, d, verdict)
+	t.recordDecision(c, d, verdict)
 	t.setChain(c)
 }

@@ -7,10 +7,10 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// inventory processes a node's inventory, or a part of it. It confirms the copies that the
+// applyInventory processes a node's inventory, or a part of it. It confirms the copies that the
 // state lists, removes missing ones, and returns a verdict for the others
 // (docs/internals/rules.md#s1).
-func (t *tx) inventory(b *placement.Report, held []placement.ReportItem) []CopyAnswer {
+func (t *tx) applyInventory(b *placement.Report, held []placement.ReportItem) []CopyAnswer {
 	held = t.survey(b, held)
 	byChain := make(map[placement.ChainID][]*placement.ReportItem, len(held))
 	for i := range held {
@@ -18,7 +18,7 @@ func (t *tx) inventory(b *placement.Report, held []placement.ReportItem) []CopyA
 		byChain[item.Chain] = append(byChain[item.Chain], item)
 	}
 	guarded := t.guard != nil
-	v := t.live()
+	v := t.liveView()
 	var listed []*placement.Chain
 	v.ChainsOn(b.Node, func(c *placement.Chain, _ *placement.Holder) bool {
 		if b.Covers(c.ID) {
@@ -29,13 +29,13 @@ func (t *tx) inventory(b *placement.Report, held []placement.ReportItem) []CopyA
 	for _, c := range listed {
 		t.confirmListed(b, c, byChain[c.ID])
 	}
-	if b.Until == "" && !t.outdated(b) {
+	if b.Until == "" && !t.isOutdated(b) {
 		t.markInventoried(b.Node)
 	}
 	n := t.node(b.Node)
-	marks := n.HasRunner() || t.level >= feature.Steady // then answerUnlisted must see its first list
-	if b.Until == "" && (!marks || !t.outdated(b)) {
-		t.surveyed(b)
+	marks := n.HasRunner() || t.level >= feature.Steady // answerUnlisted must process its first inventory
+	if b.Until == "" && (!marks || !t.isOutdated(b)) {
+		t.markSurveyed(b)
 	}
 	if t.level < feature.Adoption {
 		return t.answerUnlistedLevel1(b, held)
@@ -67,7 +67,7 @@ func (t *tx) confirmListed(b *placement.Report, old *placement.Chain, held []*pl
 	h = c.Holder(node)
 	switch {
 	case h.Phase == placement.Pulling && present:
-		t.copyReady(c, node, same.SizeBytes)
+		t.markReady(c, node, same.SizeBytes)
 	case h.Phase == placement.Pulling, h.Phase == placement.Dropping && same != nil:
 		if !h.Unconfirmed && !h.Lost {
 			return
@@ -77,12 +77,12 @@ func (t *tx) confirmListed(b *placement.Report, old *placement.Chain, held []*pl
 		if !h.Unconfirmed && !h.Lost && h.SizeBytes == same.SizeBytes {
 			return
 		}
-		if !h.Unconfirmed && !h.Lost && t.resizes(c, h, same) {
+		if !h.Unconfirmed && !h.Lost && t.hasNewSize(c, h, same) {
 			t.resize(c, h, same.SizeBytes)
 			return
 		}
 		t.confirm(c, h, same.SizeBytes)
-	case h.Phase == placement.Ready && t.adopting(old, node) && len(held) > 0:
+	case h.Phase == placement.Ready && t.isAdopting(old, node) && len(held) > 0:
 		t.pullAgain(c, h) // it went away before it had adopted the copy
 	case isEmpty(old, h) && t.hasNoTask(old, node) && !slices.ContainsFunc(held, newer):
 		if !h.Unconfirmed && !h.Lost {
@@ -121,5 +121,5 @@ func (t *tx) dropFromGuard(id placement.NodeID) {
 	if len(t.guard) == 0 {
 		t.guard = nil
 	}
-	t.touchConfig()
+	t.bumpConfigGen()
 }

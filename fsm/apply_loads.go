@@ -10,13 +10,15 @@ import (
 )
 
 // SetLoads commits the measured loads of chains (docs/concepts/scoring.md#measured-load), which also become
-// their slow averages. Only the leader sends it. The result has a code for each chain. Level 4.
+// their slow averages. Only the leader sends it. The result has a code for each chain. Added in feature
+// level 4.
 type SetLoads struct {
 	Chains []placement.ChainID `cbor:"1,keyasint"` // at most ItemsMax
 	Loads  []int64             `cbor:"2,keyasint"` // in the same order, see placement.Load
 }
 
-// SetAverages is [SetLoads] with slow averages that differ from the loads. Level 13.
+// SetAverages is like [SetLoads], but sets the long-term average of each load separately. Added in feature
+// level 13.
 type SetAverages struct {
 	Chains   []placement.ChainID `cbor:"1,keyasint"`
 	Loads    []int64             `cbor:"2,keyasint"`
@@ -45,7 +47,8 @@ func (t *tx) setAverages(b *SetAverages) Result {
 	return r
 }
 
-// storeLoads gives the chains no new revision: only the scheduler waits for a new load.
+// storeLoads stores measured loads and their averages. The chains keep their revisions, because only the
+// scheduler waits for a new load.
 func (t *tx) storeLoads(chains []placement.ChainID, loads, averages []int64) Result {
 	if len(chains) > ItemsMax || len(loads) != len(chains) {
 		return refuse(placement.Invalid, "loads: %d given for %d chains, at most %d fit one operation",
@@ -62,19 +65,20 @@ func (t *tx) storeLoads(chains []placement.ChainID, loads, averages []int64) Res
 			r.Items[i] = placement.Invalid
 		default:
 			t.loads.set(c, loads[i], averages[i], t.owners.of(id))
-			t.changed(Change{Revision: rev, Kind: ChangeLoad, ID: string(c.ID), Pool: c.Spec.Pool})
+			t.noteChange(Change{Revision: rev, Kind: ChangeLoad, ID: string(c.ID), Pool: c.Spec.Pool})
 		}
 	}
 	hasCopies := func(id placement.ChainID) bool { return t.chain(id).MayHaveCopies().OK() }
-	if len(chains) == 0 || slices.ContainsFunc(chains, hasCopies) { // not for pools alone
-		t.loads.latest.tune()
-		t.loads.average.tune()
+	if len(chains) == 0 || slices.ContainsFunc(chains, hasCopies) { // the chains of pools do not affect the unit
+		t.loads.latest.adjustUnit()
+		t.loads.average.adjustUnit()
 	}
 	return r
 }
 
-// loadTables has the loads that hand-overs follow, and the slow averages that copies follow. Both have the
-// same chains, except that those of pools have no average. Below level 13, they also have the same values.
+// loadTables has the latest loads, which decide hand-overs, and their long-term averages, which decide
+// moves of copies. The chains of pools have no average. Below feature level 13, the averages equal the
+// latest loads.
 type loadTables struct {
 	latest, average loadTable
 	variation       uint8 // see placement.Loads
@@ -87,12 +91,12 @@ func (t *loadTables) set(c *placement.Chain, load, average int64, o *placement.O
 	}
 }
 
-func (t *loadTables) follow(was, is *placement.Chain, o *placement.Owner) {
-	t.latest.follow(was, is, o)
-	t.average.follow(was, is, o)
+func (t *loadTables) updateChain(was, is *placement.Chain, o *placement.Owner) {
+	t.latest.updateChain(was, is, o)
+	t.average.updateChain(was, is, o)
 }
 
-func (t *loadTables) show(v *placement.View) {
+func (t *loadTables) copyTo(v *placement.View) {
 	v.Loads = t.latest.view()
 	v.Averages = t.average.view()
 	v.Averages.Variation = t.variation
@@ -122,16 +126,16 @@ func (t *loadTable) set(c *placement.Chain, value int64, o *placement.Owner) {
 		return
 	}
 	if old, ok := t.chains.Get(c.ID); ok {
-		t.count(c, old, -1)
+		t.addToTotals(c, old, -1)
 	}
 	l := placement.Load{Value: value, Owner: nextOwner(o)}
 	t.chains.Set(c.ID, l)
-	t.count(c, l, +1)
+	t.addToTotals(c, l, +1)
 }
 
-// follow updates the totals for a chain that changed from was to is, or whose owner did. nil
-// means that the chain does not exist.
-func (t *loadTable) follow(was, is *placement.Chain, o *placement.Owner) {
+// updateChain updates the totals after a chain or its owner has changed. The first two arguments are the
+// chain before and after the change; nil means that it does not exist.
+func (t *loadTable) updateChain(was, is *placement.Chain, o *placement.Owner) {
 	if is == nil && was.Spec.Pool != "" {
 		t.pooled.Delete(was.ID)
 	}
@@ -142,7 +146,7 @@ func (t *loadTable) follow(was, is *placement.Chain, o *placement.Owner) {
 	if !ok {
 		return
 	}
-	t.count(was, l, -1)
+	t.addToTotals(was, l, -1)
 	if is == nil {
 		t.chains.Delete(was.ID)
 		return
@@ -151,7 +155,7 @@ func (t *loadTable) follow(was, is *placement.Chain, o *placement.Owner) {
 		l.Owner = owner
 		t.chains.Set(is.ID, l)
 	}
-	t.count(is, l, +1)
+	t.addToTotals(is, l, +1)
 }
 
 // nextOwner returns the node at which the load of an owned chain counts: from the beginning
@@ -166,8 +170,8 @@ func nextOwner(o *placement.Owner) placement.NodeID {
 	return o.Node
 }
 
-// count adds (sign +1) or subtracts (-1) a chain and its copies.
-func (t *loadTable) count(c *placement.Chain, l placement.Load, sign int64) {
+// addToTotals adds (sign +1) or subtracts (-1) a chain and its copies.
+func (t *loadTable) addToTotals(c *placement.Chain, l placement.Load, sign int64) {
 	t.total = t.total.Add(placement.LoadTotal{Load: sign * l.Value, Weight: sign * c.Spec.Weight})
 	for i := range c.Holders {
 		h := &c.Holders[i]
@@ -184,8 +188,9 @@ func (t *loadTable) count(c *placement.Chain, l placement.Load, sign int64) {
 	}
 }
 
-// tune sets the unit if the mean load per weight differs from it by more than a quarter.
-func (t *loadTable) tune() {
+// adjustUnit resets the unit, the load that counts as a chain weight of 1, to the mean load per weight. It
+// does so only if the two differ by more than a quarter.
+func (t *loadTable) adjustUnit() {
 	if t.total.Weight == 0 {
 		return
 	}
@@ -207,18 +212,18 @@ func (t *loadTable) view() placement.Loads {
 	return l
 }
 
-// loadsOf returns a writable copy of a view's table.
-func loadsOf(l *placement.Loads) loadTable {
+// forkLoads returns a writable copy of a view's table.
+func forkLoads(l *placement.Loads) loadTable {
 	t := newLoadTable()
 	t.total, t.unit = l.Total, l.Unit
 	if pooled, ok := l.Pooled.(*btree.Map[placement.ChainID, placement.Load]); ok {
-		t.pooled = fork(pooled)
+		t.pooled = forkTree(pooled)
 	}
 	if chains, ok := l.Chains.(*btree.Map[placement.ChainID, placement.Load]); ok {
-		t.chains = fork(chains)
+		t.chains = forkTree(chains)
 	}
 	if nodes, ok := l.Nodes.(*btree.Map[placement.NodeID, placement.LoadTotal]); ok {
-		t.nodes = fork(nodes)
+		t.nodes = forkTree(nodes)
 	}
 	return t
 }
@@ -233,8 +238,8 @@ type loadsRecord struct {
 // loadsPerRecord is how many loads one record has.
 const loadsPerRecord = 4096
 
-// loads writes the loads of chains, which may be nil, and their averages.
-func (w *recordWriter) loads(chains, averages placement.Table[placement.ChainID, placement.Load]) {
+// writeLoads writes the loads of chains, which may be nil, and their averages.
+func (w *recordWriter) writeLoads(chains, averages placement.Table[placement.ChainID, placement.Load]) {
 	if chains == nil {
 		return
 	}
@@ -261,7 +266,7 @@ func (w *recordWriter) loads(chains, averages placement.Table[placement.ChainID,
 	}
 }
 
-// loadLoads reads a part of the tables. Chains and owners come first.
+// loadLoads reads one record of loads from a snapshot. The chains and owners must be loaded already.
 func (s *loader) loadLoads(r *loadsRecord) {
 	if len(r.Averages) != len(r.Loads) {
 		r.Averages = r.Loads

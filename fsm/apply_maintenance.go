@@ -6,15 +6,15 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// StartMaintenance begins a planned absence of a node, or sets a new end for it. It is refused
-// if the node may not stop (docs/internals/rules.md#s26). Op.Reason says why it stops. Level 3.
+// StartMaintenance begins a planned absence of a node, or sets a new end for it. It is refused if the node
+// may not stop (docs/internals/rules.md#s26). Op.Reason says why it stops. Added in feature level 3.
 type StartMaintenance struct {
 	Node   placement.NodeID   `cbor:"1,keyasint"`
 	For    time.Duration      `cbor:"2,keyasint"`
 	Voters []placement.NodeID `cbor:"3,keyasint"` // of the raft configuration, as the leader knows it
 }
 
-// EndMaintenance ends a node's planned absence. Level 3.
+// EndMaintenance ends a node's planned absence. Added in feature level 3.
 type EndMaintenance struct {
 	Node placement.NodeID `cbor:"1,keyasint"`
 }
@@ -31,13 +31,13 @@ func (t *tx) startMaintenance(b *StartMaintenance) Result {
 	case len(b.Voters) == 0:
 		return refuse(placement.Invalid, "voters: the raft configuration is not known")
 	}
-	v := t.live()
+	v := t.liveView()
 	if check := v.CanStop(b.Node, b.Voters); !check.OK() {
 		return refused(check.Verdict(b.Node))
 	}
 	n := *old
 	n.Absence = &placement.Absence{Until: t.now.Add(b.For), Reason: t.op.Reason}
-	if !reachable(old.State) || old.State == placement.NodeSick {
+	if !mayBeRunning(old.State) || old.State == placement.NodeSick {
 		n.Absence.Gone = true
 	}
 	t.putNode(&n)
@@ -55,8 +55,8 @@ func (t *tx) endMaintenance(b *EndMaintenance) Result {
 	return Result{}
 }
 
-// goneAway records that a node in maintenance has stopped or restarted. It changes n.
-func goneAway(n *placement.Node) {
+// markGone records that a node in maintenance has stopped or restarted. It changes n.
+func markGone(n *placement.Node) {
 	if n.Absent() && !n.Absence.Gone {
 		a := *n.Absence
 		a.Gone = true
@@ -64,13 +64,13 @@ func goneAway(n *placement.Node) {
 	}
 }
 
-// absenceOver reports whether the planned absence of n must end: its time is over, or the node
+// isAbsenceOver reports whether the planned absence of n must end: its time is over, or the node
 // has been away, is back, and has confirmed its copies.
-func (s *state) absenceOver(n *placement.Node) bool {
+func (s *state) isAbsenceOver(n *placement.Node) bool {
 	if !n.Absent() {
 		return false
 	}
-	back := n.Absence.Gone && n.State == placement.NodeAlive && n.Inventoried && s.on.usageOf(n.ID).Unconfirmed == 0
+	back := n.Absence.Gone && n.State == placement.NodeAlive && n.Inventoried && s.byNode.usageOf(n.ID).Unconfirmed == 0
 	return back || s.now >= n.Absence.Until
 }
 
@@ -84,7 +84,7 @@ func (s *state) endAbsence(old *placement.Node) {
 		n.Unreachable = s.now
 	}
 	s.putNode(&n)
-	if u := s.on.usageOf(n.ID); u.Unconfirmed+u.Pulling > 0 {
+	if u := s.byNode.usageOf(n.ID); u.Unconfirmed+u.Pulling > 0 {
 		s.restartTimers(n.ID)
 	}
 	if n.State != placement.NodeAlive {
@@ -95,7 +95,7 @@ func (s *state) endAbsence(old *placement.Node) {
 // restartTimers restarts the repair delay of the node's unconfirmed copies, and the deadline of
 // those that it is pulling: both waited for the node.
 func (s *state) restartTimers(id placement.NodeID) {
-	s.eachOn(id, s.putChain, func(c *placement.Chain, h *placement.Holder) bool {
+	s.editChainsOn(id, s.putChain, func(c *placement.Chain, h *placement.Holder) bool {
 		waits := h.Unconfirmed && !h.Lost
 		if waits {
 			h.Since = s.now

@@ -27,40 +27,42 @@ func moveTo(c *placement.Chain, node placement.NodeID, epoch placement.Epoch) *p
 	return &c.Moves[i]
 }
 
-// end returns the decision that records the end of a move.
-func end(kind placement.Kind, c *placement.Chain, m *placement.Move, name placement.ReasonName, detail string) placement.Decision {
+// endDecision returns the decision that records the end of a move.
+func endDecision(
+	kind placement.Kind, c *placement.Chain, m *placement.Move, name placement.ReasonName, detail string,
+) placement.Decision {
 	return placement.Decision{
 		Kind: kind, Cause: m.Cause, Chain: c.ID, ChainRevision: c.Revision, Move: m.ID, From: m.From, To: m.To,
 		Mode: m.Mode, ScoreFrom: m.ScoreFrom, ScoreTo: m.ScoreTo, Reason: placement.Reason{Name: name, Detail: detail},
 	}
 }
 
-// targetReady continues a move whose target has its copy (docs/internals/rules.md#s8). A repair or
+// onTargetReady continues a move whose target has its copy (docs/internals/rules.md#s8). A repair or
 // evict-first move is complete. A place-first move drops its victim if that is safe, and
 // waits otherwise.
-func (t *tx) targetReady(c *placement.Chain, m *placement.Move) {
+func (t *tx) onTargetReady(c *placement.Chain, m *placement.Move) {
 	victim := c.Holder(m.From)
 	if m.From == "" || m.Mode == placement.EvictFirst || victim == nil {
 		t.completeRelief(c, m)
-		t.record(c, end(placement.KindComplete, c, m, placement.ReasonTargetReady, ""), placement.Accepted)
+		t.recordDecision(c, endDecision(placement.KindComplete, c, m, placement.ReasonTargetReady, ""), placement.Accepted)
 		t.countCompleted(c, m)
 		removeMove(c, m.ID)
 		return
 	}
-	if v := t.live(); t.guard != nil || !v.MayComplete(c, m).OK() {
+	if v := t.liveView(); t.guard != nil || !v.MayComplete(c, m).OK() {
 		m.Phase, m.Deadline = placement.MoveWaiting, placement.Never
 		return
 	}
-	t.complete(c, m)
+	t.completeMove(c, m)
 }
 
-// complete drops the victim of a move whose target is ready and restarts the cooldown
+// completeMove drops the victim of a move whose target is ready and restarts the cooldown
 // (docs/internals/rules.md#s9). The move stays open until the victim is gone.
-func (t *tx) complete(c *placement.Chain, m *placement.Move) {
-	t.record(c, end(placement.KindComplete, c, m, placement.ReasonTargetReady, ""), placement.Accepted)
+func (t *tx) completeMove(c *placement.Chain, m *placement.Move) {
+	t.recordDecision(c, endDecision(placement.KindComplete, c, m, placement.ReasonTargetReady, ""), placement.Accepted)
 	t.countCompleted(c, m)
 	m.Phase, m.Deadline = placement.MoveDropping, placement.Never
-	t.stamp(c, m.Cause, m.From, m.To)
+	t.startCooldown(c, m.Cause, m.From, m.To)
 	t.completeRelief(c, m)
 	t.beginDrop(c, m.From)
 }
@@ -76,9 +78,15 @@ func (t *tx) beginDrop(c *placement.Chain, node placement.NodeID) {
 	h.Phase, h.Since, h.Lost = placement.Dropping, t.now, false
 }
 
-// stamp starts the cooldown for a move with a victim (docs/internals/rules.md#s9). Balance also bans
-// the chain from returning to the node it leaves; any other move lifts such bans.
-func (t *tx) stamp(c *placement.Chain, cause placement.Cause, from, to placement.NodeID) {
+// startCooldown starts the chain's cooldown for a move with a victim (docs/internals/rules.md#s9). A
+// balance move also adds a return ban for the source node. A move with any other cause lifts the chain's
+// return bans.
+//
+// The cooldown starts in the same log entry that opens the move. With two entries, leader n1 could die
+// between them, and its successor n2 would see no cooldown, and move the chain again. The cooldown starts a
+// second time when a place-first move drops its victim. Otherwise a copy that takes six minutes would
+// outlast a cooldown of five, and the next move could begin at once.
+func (t *tx) startCooldown(c *placement.Chain, cause placement.Cause, from, to placement.NodeID) {
 	c.LastRebalance = t.now
 	if cause == placement.CauseConstraint {
 		c.LastConstraint = t.now
@@ -87,7 +95,7 @@ func (t *tx) stamp(c *placement.Chain, cause placement.Cause, from, to placement
 		c.ReturnBans = nil
 		return
 	}
-	v := t.live()
+	v := t.liveView()
 	v.BanReturn(c, from, to)
 }
 
@@ -95,10 +103,10 @@ func (t *tx) stamp(c *placement.Chain, cause placement.Cause, from, to placement
 // evict-first move: a few passes of the scheduler.
 const victimBackoff = 5 * time.Second
 
-// callOff cancels a move (docs/internals/rules.md#s8). It removes a target that is not ready and
+// cancelOpenMove cancels a move (docs/internals/rules.md#s8). It removes a target that is not ready and
 // keeps a ready one. The cooldown continues.
-func (t *tx) callOff(c *placement.Chain, m *placement.Move, name placement.ReasonName, detail string) {
-	t.record(c, end(placement.KindCallOff, c, m, name, detail), placement.Accepted)
+func (t *tx) cancelOpenMove(c *placement.Chain, m *placement.Move, name placement.ReasonName, detail string) {
+	t.recordDecision(c, endDecision(placement.KindCallOff, c, m, name, detail), placement.Accepted)
 	to := m.To
 	h := c.Holder(to)
 	unready := h != nil && h.Phase == placement.Pulling && h.Epoch == m.ToEpoch
@@ -110,7 +118,7 @@ func (t *tx) callOff(c *placement.Chain, m *placement.Move, name placement.Reaso
 	removeMove(c, m.ID)
 	if unready {
 		removeHolder(c, to)
-		t.copyMissing(c, to) // the target may have been another move's victim, pulling newer content
+		t.onCopyMissing(c, to) // the target may also have been the victim of another move
 	}
 }
 
@@ -122,26 +130,26 @@ func (t *tx) loseCopy(c *placement.Chain, node placement.NodeID) {
 	switch h.Phase {
 	case placement.Dropping:
 		h.Lost = true
-		closeDropping(c, node) // the move is complete; the copy goes when the node returns or is removed
+		closeDroppingMove(c, node) // the move is complete; the copy goes when the node returns or is removed
 		return
 	case placement.Ready:
 		h.Lost = true
 	case placement.Pulling:
-		if t.adopting(c, node) { // it has the bytes: it stays a holder
+		if t.isAdopting(c, node) { // it has the bytes: it stays a holder
 			c.Moves = slices.DeleteFunc(c.Moves, func(m placement.Move) bool { return m.To == node && m.ToEpoch == h.Epoch })
 			h.Phase, h.Lost, h.Unconfirmed, h.SHA256 = placement.Ready, true, true, c.SHA256()
 			break
 		}
 		if m := moveTo(c, node, h.Epoch); m != nil {
-			t.callOff(c, m, placement.ReasonTargetLost, "node "+string(node)+" is out of reach")
+			t.cancelOpenMove(c, m, placement.ReasonTargetLost, "node "+string(node)+" is out of reach")
 		}
 		removeHolder(c, node)
 	}
-	t.copyMissing(c, node)
+	t.onCopyMissing(c, node)
 }
 
-// closeDropping closes the place-first move whose victim on node was dropping.
-func closeDropping(c *placement.Chain, node placement.NodeID) {
+// closeDroppingMove closes the place-first move whose victim on node was dropping.
+func closeDroppingMove(c *placement.Chain, node placement.NodeID) {
 	c.Moves = slices.DeleteFunc(c.Moves, func(m placement.Move) bool {
 		return m.From == node && m.Phase == placement.MoveDropping && m.Mode == placement.PlaceFirst
 	})
@@ -152,45 +160,51 @@ func closeDropping(c *placement.Chain, node placement.NodeID) {
 func (t *tx) forgetHolder(c *placement.Chain, node placement.NodeID, name placement.ReasonName) {
 	if h := c.Holder(node); h != nil && h.Phase == placement.Pulling {
 		if m := moveTo(c, node, h.Epoch); m != nil {
-			t.callOff(c, m, name, "node "+string(node))
+			t.cancelOpenMove(c, m, name, "node "+string(node))
 		}
 	}
 	removeHolder(c, node)
-	closeDropping(c, node)
-	t.copyMissing(c, node)
+	closeDroppingMove(c, node)
+	t.onCopyMissing(c, node)
 }
 
-// copyMissing adjusts the open rebalance after the copy on node is gone. If that was the
-// victim, or copies are missing during a balance move, the move continues as a repair
-// without a victim, unless victim and target must not both stay (docs/internals/rules.md#s32).
-func (t *tx) copyMissing(c *placement.Chain, node placement.NodeID) {
+// onCopyMissing adjusts the chain's open place-first move after the copy on node is gone. If that copy was
+// the victim, or if a balance move finds the chain short of copies, the move continues as a repair.
+//
+// For example, a chain on n1 and n2 is moving from n1 to n3 for balance when n2 is lost. Evicting n1 would
+// leave one copy, so n1 stays, and n3 replaces n2 instead. This does not apply if the chain's isolation
+// forbids copies on both n1 and n3 (docs/internals/rules.md#s32).
+func (t *tx) onCopyMissing(c *placement.Chain, node placement.NodeID) {
 	m := c.Rebalance()
 	if m == nil || m.Mode == placement.EvictFirst || m.Phase == placement.MoveDropping {
 		return
 	}
 	if m.To == node && m.Phase == placement.MoveWaiting {
-		t.callOff(c, m, placement.ReasonTargetLost, "node "+string(node)+" lost the finished copy")
+		t.cancelOpenMove(c, m, placement.ReasonTargetLost, "node "+string(node)+" lost the finished copy")
 		return
 	}
-	v := t.live()
+	v := t.liveView()
 	if m.From != node && (m.Cause != placement.CauseBalance || v.Missing(c) <= 0) {
 		return
 	}
 	if m.From != node && !mayBothStay(&v, c, m) {
 		if m.Phase == placement.MovePulling { // a finished copy waits for the repair instead
-			t.callOff(c, m, placement.ReasonBelowDesired, "the victim stays, and the chain's isolation forbids both copies")
+			t.cancelOpenMove(c, m, placement.ReasonBelowDesired,
+				"the victim stays, and the chain's isolation forbids both copies")
 		}
 		return
 	}
 	if m.Phase == placement.MoveWaiting {
-		t.record(c, end(placement.KindCallOff, c, m, placement.ReasonBelowDesired, "the finished copy is kept as a repair, the victim stays"), placement.Accepted)
+		t.recordDecision(c, endDecision(placement.KindCallOff, c, m, placement.ReasonBelowDesired,
+			"the finished copy is kept as a repair, the victim stays"), placement.Accepted)
 		removeMove(c, m.ID)
 		return
 	}
 	m.From, m.FromEpoch, m.Cause = "", 0, placement.CauseRepair
 }
 
-// mayBothStay reports whether the isolation of c lets the target of m stay beside its victim.
+// mayBothStay reports whether the chain's isolation allows copies on both the target and the victim of a
+// move.
 func mayBothStay(v *placement.View, c *placement.Chain, m *placement.Move) bool {
 	settled := *c
 	settled.Moves = nil

@@ -31,7 +31,7 @@ func (t *tx) announce(b *Announce) Result {
 	if other, ok := t.census().byInstance[b.Instance]; ok && other != b.Node {
 		return refuse(placement.NodeIDTaken, "the data directory of node %s cannot serve as node %s; start it under its own name", other, b.Node)
 	}
-	old, v := t.node(b.Node), t.live()
+	old, v := t.node(b.Node), t.liveView()
 	if verdict := mayTakeName(&v, t.unlisted, b.Node, b.Instance); !verdict.OK() {
 		return refused(verdict)
 	}
@@ -39,7 +39,7 @@ func (t *tx) announce(b *Announce) Result {
 	if old != nil {
 		n = *old
 	}
-	b.AtLevel(t.level).describe(&n)
+	b.AtLevel(t.level).copyTo(&n)
 	if old == nil || old.Process != b.Process || old.Instance != b.Instance {
 		t.beginIncarnation(&n, b.Process)
 	}
@@ -51,16 +51,16 @@ func (t *tx) announce(b *Announce) Result {
 	}
 	if t.level >= feature.Unheard && changesRole(old, &n) {
 		for _, s := range t.unlisted.on(n.ID, "") {
-			t.updateForeign(s.Chain) // it depends on the role, and a snapshot derives it anew
+			t.updateForeign(s.Chain) // Chain.Foreign depends on the role, and must match a reloaded snapshot
 		}
 	}
-	t.retryIfRoomier(old, &n)
-	t.superseded(&n, b.Ended)
+	t.retryIfMoreSpace(old, &n)
+	t.supersedeLeases(&n, b.Ended)
 	t.endPause()
 	return Result{Incarnation: n.Incarnation}
 }
 
-// changesRole reports whether something else manages the node's copies from now on
+// changesRole reports whether the node has switched between the built-in store, a runner and an adapter
 // (docs/internals/rules.md#s31). old may be nil.
 func changesRole(old, n *placement.Node) bool {
 	return old != nil && (old.EmptyReady() != n.EmptyReady() || old.HasAdapter() != n.HasAdapter())
@@ -69,23 +69,25 @@ func changesRole(old, n *placement.Node) bool {
 // beginIncarnation starts a new run of the node. The node counts as alive, and all its
 // copies are unconfirmed.
 func (t *tx) beginIncarnation(n *placement.Node, process string) {
-	goneAway(n)
+	markGone(n)
 	if n.State == placement.NodeAlive { // otherwise the flap has already been recorded
 		t.recordFlap(n)
 	}
 	n.Process, n.Incarnation, n.Inventoried = process, placement.Incarnation(t.nextRevision()), false
 	n.State, n.Since, n.Unreachable = placement.NodeAlive, t.now, placement.Never
 	endCondition(n, placement.ConditionFailing)
-	t.eachOn(n.ID, t.putChain, func(c *placement.Chain, h *placement.Holder) bool {
+	t.editChainsOn(n.ID, t.putChain, func(c *placement.Chain, h *placement.Holder) bool {
 		h.Unconfirmed, h.Since = true, t.now
 		return true
 	})
 }
 
-// eachOn calls change with a writable clone of each chain that node holds, and stores the
+// editChainsOn calls change with a writable clone of each chain that node holds, and stores the
 // clone with put if change returns true.
-func (s *state) eachOn(node placement.NodeID, put func(*placement.Chain), change func(*placement.Chain, *placement.Holder) bool) {
-	v := s.live()
+func (s *state) editChainsOn(
+	node placement.NodeID, put func(*placement.Chain), change func(*placement.Chain, *placement.Holder) bool,
+) {
+	v := s.liveView()
 	var chains []*placement.Chain
 	v.ChainsOn(node, func(c *placement.Chain, _ *placement.Holder) bool {
 		chains = append(chains, c)
@@ -99,9 +101,10 @@ func (s *state) eachOn(node placement.NodeID, put func(*placement.Chain), change
 	}
 }
 
-// MayTakeName reports whether a process with that data directory may run as node id. It may
-// not while the node with that id may still be running, nor, from level 2 on, while that
-// node has copies, which an empty directory would replace.
+// MayTakeName checks whether a process with the given data directory (instance) may use a node id. If the
+// id belongs to another directory, the process is refused while the old node may still be running. From
+// feature level 2 on, it is also refused while the old node has copies, which an empty directory would
+// replace.
 func (v *View) MayTakeName(id placement.NodeID, instance string) placement.Verdict {
 	return mayTakeName(&v.View, v.unlisted, id, instance)
 }
@@ -111,7 +114,7 @@ func mayTakeName(v *placement.View, unlisted unlistedCopies, id placement.NodeID
 	switch {
 	case old == nil || old.Instance == instance:
 		return placement.Verdict{}
-	case reachable(old.State):
+	case mayBeRunning(old.State):
 		return placement.Refuse(placement.NodeIDTaken, "node id %s belongs to another data directory whose node is %s; choose another --node-id", id, old.State)
 	case v.FeatureLevel < feature.Adoption || placement.WasInstance(instance, old.Instance):
 		// The same directory, reset together with its copies.
@@ -128,8 +131,8 @@ func mayTakeName(v *placement.View, unlisted unlistedCopies, id placement.NodeID
 	return placement.Verdict{}
 }
 
-// reachable reports whether a node in that state may still be running.
-func reachable(s placement.NodeState) bool {
+// mayBeRunning reports whether a node in that state may still be running.
+func mayBeRunning(s placement.NodeState) bool {
 	return s != placement.NodeDead && s != placement.NodeLeft
 }
 
@@ -171,7 +174,7 @@ func (t *tx) observe(b *Observe) Result {
 		return refuse(placement.Invalid, "state: %q cannot be observed", b.State)
 	}
 	if b.State == placement.NodeSick || b.State == placement.NodeDead {
-		goneAway(&n)
+		markGone(&n)
 	}
 	n.State, n.Since = b.State, t.now
 	t.putNode(&n)
@@ -199,7 +202,7 @@ func (t *tx) markCopiesLost(b *MarkCopiesLost) Result {
 }
 
 func (t *tx) markDueCopiesLost(n *placement.Node) {
-	v := t.live()
+	v := t.liveView()
 	var due []placement.ChainID
 	v.ChainsOn(n.ID, func(c *placement.Chain, h *placement.Holder) bool {
 		if Due(&v, n, c, h) {

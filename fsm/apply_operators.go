@@ -77,13 +77,13 @@ func (t *tx) putSpecWithin(quota Size, b *PutChain) Result {
 		return refuse(placement.Invalid, "%v", err)
 	}
 	if old != nil {
-		b.keep(&spec, old.Spec)
+		b.keepFields(&spec, old.Spec)
 	}
 	switch {
 	case spec.Acks != nil && t.level < placement.ReplicationLevel:
-		return t.tooEarly("acks")
+		return t.needsUpgrade("acks")
 	case spec.OnSilence != "" && t.level < placement.ContinuingLevel:
-		return t.tooEarly("on_silence")
+		return t.needsUpgrade("on_silence")
 	case spec.Acks != nil && b.From != "" && old != nil && t.level >= placement.KeptDataLevel:
 		return refuse(placement.Invalid, "from: chain %s has acks, and exists; to choose its primary: "+
 			"holdfast chain grant %[1]s; for other data, see: holdfast chain versions %[1]s", b.Chain)
@@ -114,12 +114,12 @@ func (t *tx) putSpecWithin(quota Size, b *PutChain) Result {
 	return t.storeSpec(quota, old, b, spec)
 }
 
-// storeSpec gives the chain old, which is nil for a new one, a spec that has been checked.
+// storeSpec stores a validated spec, and adopts existing copies if it should. old is nil for a new chain.
 func (t *tx) storeSpec(quota Size, old *placement.Chain, b *PutChain, spec placement.Spec) Result {
 	if size, ok := t.mayGrow(quota, old, b.Chain, &spec); !ok {
 		return Result{Code: placement.QuotaExceeded, Detail: size.Refusal()}
 	}
-	existing, verdict := t.toAdopt(old, b, &spec)
+	existing, verdict := t.copiesToAdopt(old, b, &spec)
 	if !verdict.OK() {
 		return refused(verdict)
 	}
@@ -133,7 +133,7 @@ func (t *tx) storeSpec(quota Size, old *placement.Chain, b *PutChain, spec place
 	if old != nil {
 		c = old.Clone()
 	}
-	c.Spec, c.Generation = t.specs.share(&spec), placement.Generation(t.nextRevision())
+	c.Spec, c.Generation = t.specs.intern(&spec), placement.Generation(t.nextRevision())
 	c.Quarantine, c.Failures, c.Backoffs = nil, 0, nil // a new spec clears earlier failures
 	if adoptsData {
 		t.adoptData(c, existing)
@@ -149,19 +149,19 @@ func (t *tx) storeSpec(quota Size, old *placement.Chain, b *PutChain, spec place
 	return Result{Created: old == nil, Chain: c}
 }
 
-// keepLost keeps the content of c as a version before an operator's choice replaces it. Its copies count as
-// lost, but their nodes may return (docs/internals/rules.md#s29).
+// keepLost keeps a chain's content as a version before an operator replaces it with the chosen hash. The
+// old content's copies count as lost, but their nodes may return (docs/internals/rules.md#s29).
 func (t *tx) keepLost(c *placement.Chain, chosen string) {
 	if t.level < feature.Steady || c.SHA256() == chosen || t.contentAsVersion(c, VersionReplaced).SHA256 == "" {
 		return
 	}
 	p := t.past.edit(c.ID)
 	t.keepContent(p, c, VersionReplaced)
-	t.past.set(p) // nodes learn of it with the change of the chain
+	t.past.set(p) // no notification: the chain's own change wakes the nodes
 }
 
-// keep copies the fields that the operation leaves as they were from old to spec.
-func (b *PutChain) keep(spec, old *placement.Spec) {
+// keepFields copies the fields that the operation's Keep flags protect from the old spec to the new one.
+func (b *PutChain) keepFields(spec, old *placement.Spec) {
 	if b.KeepOwned {
 		spec.Owned = old.Owned
 	}
@@ -176,10 +176,12 @@ func (b *PutChain) keep(spec, old *placement.Spec) {
 	}
 }
 
-// toAdopt returns the copies that a chain adopts with its new spec (docs/internals/rules.md#s1). A
+// copiesToAdopt returns the copies that a chain adopts with its new spec (docs/internals/rules.md#s1). A
 // new chain adopts existing copies. A chain that has lost all copies adopts the one on the
 // node that the operator names.
-func (t *tx) toAdopt(old *placement.Chain, b *PutChain, spec *placement.Spec) ([]UnlistedCopy, placement.Verdict) {
+func (t *tx) copiesToAdopt(
+	old *placement.Chain, b *PutChain, spec *placement.Spec,
+) ([]UnlistedCopy, placement.Verdict) {
 	if spec.Acks != nil && old == nil && t.level >= placement.KeptDataLevel {
 		return t.unlisted.dataToAdopt(b.Chain, b.From, t.level)
 	}
@@ -187,7 +189,7 @@ func (t *tx) toAdopt(old *placement.Chain, b *PutChain, spec *placement.Spec) ([
 		b.From == "" && (old != nil || t.guard != nil) {
 		return nil, placement.Verdict{} // under a restore guard not all copies are known: see adoptAfterGuard
 	}
-	v := t.live()
+	v := t.liveView()
 	if verdict := v.Guarded(); b.From != "" && !verdict.OK() {
 		return nil, verdict // the known copies may date from before the restore
 	}
@@ -206,7 +208,7 @@ func (t *tx) toAdopt(old *placement.Chain, b *PutChain, spec *placement.Spec) ([
 			return nil, placement.Refuse(placement.Exists, "from: chain %s has a copy on node %s already%s", b.Chain, old.Holders[i].Node, advice)
 		}
 	}
-	if node := t.adapterWith(t.unlisted.ofUse(b.Chain, t.tombstones)); node != "" {
+	if node := t.adapterWith(t.unlisted.usable(b.Chain, t.tombstones)); node != "" {
 		if t.level >= placement.KeptDataLevel {
 			return nil, placement.Refuse(placement.Exists, "node %s has a copy of an unknown chain %s with acks: "+
 				"add --acks to adopt it, or purge the copy; see holdfast node orphans %[1]s", node, b.Chain)
@@ -214,7 +216,7 @@ func (t *tx) toAdopt(old *placement.Chain, b *PutChain, spec *placement.Spec) ([
 		return nil, placement.Refuse(placement.Exists, "node %s has a copy of an unknown chain %s with acks, which cannot be adopted: "+
 			"restore a snapshot that has the chain, or purge the copy; see holdfast node orphans %[1]s", node, b.Chain)
 	}
-	return t.unlisted.existing(b.Chain, b.From, t.tombstones)
+	return t.unlisted.adoptable(b.Chain, b.From, t.tombstones)
 }
 
 // putSpecs applies several PutChain and returns a code for each.
@@ -232,10 +234,11 @@ func (t *tx) putSpecs(b *PutChains) Result {
 // deleteChain deletes a chain and the copies that are not kept for an undelete
 // (docs/internals/rules.md#s29). It leaves a tombstone for copies that come back later
 // (docs/internals/rules.md#s1).
-func (t *tx) deleteChain(b *DeleteChain) Result { return t.endChain(b, false) }
+func (t *tx) deleteChain(b *DeleteChain) Result { return t.deleteOrPurge(b, false) }
 
-// endChain is deleteChain. With purge, no version of the chain stays.
-func (t *tx) endChain(b *DeleteChain, purge bool) Result {
+// deleteOrPurge implements [DeleteChain] and [PurgeChain]. If purge is true, no version of the chain is
+// kept.
+func (t *tx) deleteOrPurge(b *DeleteChain, purge bool) Result {
 	c := t.chain(b.Chain)
 	if c == nil {
 		return unknownChain(b.Chain)
@@ -253,13 +256,13 @@ func (t *tx) endChain(b *DeleteChain, purge bool) Result {
 		(c.Content != nil || slices.ContainsFunc(c.Holders, func(h placement.Holder) bool { return h.SizeBytes > 0 })) {
 		return refuse(placement.StaleContent, "chain %s is not empty", b.Chain)
 	}
-	if r := new(t.live()).Replication(c.ID); b.IfEmpty && r != nil && (len(r.Members) > 0 || r.Doubted) {
+	if r := new(t.liveView()).Replication(c.ID); b.IfEmpty && r != nil && (len(r.Members) > 0 || r.Doubted) {
 		return refuse(placement.StaleContent, "chain %s has had a primary, and so may not be empty", b.Chain)
 	}
-	asVersion := t.keepsData(c) // then its copies end with that version
+	asVersion := t.canKeepData(c) // a database's copies are discarded when their version ends
 	p, kept := t.keepDeleted(c, purge || b.IfEmpty)
 	t.removeChain(c)
-	t.dequeue(func(f placement.Forced) bool { return f.Chain == c.ID })
+	t.dequeueForced(func(f placement.Forced) bool { return f.Chain == c.ID })
 	if !t.mayShareID(c) {
 		ttl := max(t.config.TombstoneTTL, 2*t.config.DeleteGrace)
 		t.addTombstone(Tombstone{c.ID, placement.Epoch(t.rev), t.now.Add(ttl)})
@@ -267,9 +270,10 @@ func (t *tx) endChain(b *DeleteChain, purge bool) Result {
 	t.forgetAdoption(c)
 	for _, h := range c.Holders {
 		t.dropUnlisted(h.Node, c.ID, h.Epoch, false)
-		// A store may have the kept content without the state knowing. It lists what is left when its task ends.
+		// A built-in store may have the kept content without the state knowing, so it gets no discard order. It
+		// reports its remaining copies when its task ends.
 		lists := t.level >= feature.Steady && kept.SHA256 != "" && t.keepsVersions(h.Node)
-		if i := kept.on(h.Node); !asVersion && !lists && (i < 0 || kept.Copies[i].Epoch != h.Epoch) {
+		if i := kept.indexOn(h.Node); !asVersion && !lists && (i < 0 || kept.Copies[i].Epoch != h.Epoch) {
 			t.unlisted.set(UnlistedCopy{Node: h.Node, Chain: c.ID, Epoch: h.Epoch, SHA256: h.SHA256, SizeBytes: h.SizeBytes, Verdict: CopyDiscard})
 		}
 		t.endDrain(h.Node)
@@ -277,7 +281,7 @@ func (t *tx) endChain(b *DeleteChain, purge bool) Result {
 	if purge {
 		t.releaseAll(p)
 	}
-	t.past.set(p) // nodes learn of it with the change of the chain
+	t.past.set(p) // no notification: the chain's own change wakes the nodes
 	return Result{Chain: c}
 }
 
@@ -305,6 +309,6 @@ func (t *tx) purgeOrphan(b *PurgeOrphan) Result {
 	if c := t.chain(b.Chain); t.level >= feature.Steady && c != nil && c.Holder(b.Node) != nil {
 		t.putChain(c.Clone()) // the node has been told to keep the copy
 	}
-	t.changed(Change{Revision: t.nextRevision(), Kind: ChangeNode, ID: string(b.Node)})
+	t.noteChange(Change{Revision: t.nextRevision(), Kind: ChangeNode, ID: string(b.Node)})
 	return Result{}
 }

@@ -10,14 +10,14 @@ import (
 // OutageLevel is the feature level from which the history has the periods without a leader.
 const OutageLevel = feature.Outages
 
-// KindNoLeader is the kind of a record in the history that says that nobody has led for a while. To is
-// the leader that ended that.
+// KindNoLeader is the kind of history record for a period without a leader. Decision.To is the leader whose
+// election ended the period.
 const KindNoLeader placement.Kind = "no-leader"
 
-// RecordOutage says that the cluster had no leader before the term of a node. It is for the history
-// only. Its times count back from that of the entry, so no two clocks must agree. Level 12.
-// If all voters have restarted, none remembers the beginning, and the history gives only an upper limit
-// for the length.
+// RecordOutage adds to the history that the cluster had no leader before Node's term. Began and Ended count
+// back from the time of the entry, so no two clocks must agree. If all voters have restarted, none
+// remembers when the outage began, and the history gives only an upper limit for its length. Added in
+// feature level 12.
 type RecordOutage struct {
 	Node  placement.NodeID `cbor:"1,keyasint"`
 	Began time.Duration    `cbor:"2,keyasint,omitempty"` // 0: no voter remembers

@@ -10,8 +10,8 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// The operations of this file change owners. All are of level 4. docs/internals/rules.md#owners has the
-// rules.
+// The operations of this file change owners. All need feature level 4. docs/internals/rules.md#owners has
+// the rules.
 
 // GrantOwners makes a process the owner of vacant chains. The result has a code for each.
 type GrantOwners struct {
@@ -38,7 +38,7 @@ type Release struct {
 	Token placement.Token   `cbor:"2,keyasint"`
 	// Failed says that the owner gave up without having been asked.
 	Failed bool   `cbor:"3,keyasint,omitempty"`
-	Ending Ending `cbor:"4,keyasint,omitempty" json:",omitempty"` // level 14
+	Ending Ending `cbor:"4,keyasint,omitempty" json:",omitempty"` // since feature level 14
 }
 
 // ExpireLease frees all chains that a process owns, because its lease has expired. The session of a
@@ -47,7 +47,8 @@ type ExpireLease struct {
 	Incarnation placement.Incarnation `cbor:"1,keyasint"`
 }
 
-// SettleLeases says that no lease is left that lasts longer than TTL.
+// SettleLeases says that all leases longer than TTL have expired, and so lowers [placement.View].LeaseMax
+// to TTL.
 type SettleLeases struct {
 	TTL time.Duration `cbor:"1,keyasint"`
 }
@@ -88,7 +89,7 @@ func (t *tx) grant(id placement.ChainID, n *placement.Node, why placement.Reason
 	case !old.Vacant():
 		return placement.Refuse(placement.StaleDecision, "node %s owns chain %s", old.Node, id)
 	}
-	v := t.live()
+	v := t.liveView()
 	if verdict := v.MayOwn(c, n.ID); !verdict.OK() {
 		return verdict
 	}
@@ -102,30 +103,30 @@ func (t *tx) grant(id placement.ChainID, n *placement.Node, why placement.Reason
 // putOwner stores an owner, and gives its chain a new revision.
 func (t *tx) putOwner(o *placement.Owner) {
 	t.owners.set(o.Chain, o)
-	t.ownerChanged(o.Chain)
+	t.notifyOwnerChange(o.Chain)
 }
 
-// ownerChanged notifies those who wait for changes of a chain, which may be deleted.
-func (t *tx) ownerChanged(id placement.ChainID) {
+// notifyOwnerChange notifies those who wait for changes of a chain, which may be deleted.
+func (t *tx) notifyOwnerChange(id placement.ChainID) {
 	if old := t.chain(id); old != nil {
 		c := *old // the lists are shared, because nothing changes them
 		if c.Spec.Acks != nil {
-			t.timeMoves(&c)
+			t.suspendOrResumeMoves(&c)
 		}
 		t.state.putChain(&c)
 		return
 	}
-	t.changed(Change{Revision: t.nextRevision(), Kind: ChangeChain, ID: string(id), Deleted: true})
+	t.noteChange(Change{Revision: t.nextRevision(), Kind: ChangeChain, ID: string(id), Deleted: true})
 }
 
-// putChain stores a chain and adjusts its owner to it. It hides state.putChain, which is for
-// changes that cannot concern the owner.
+// putChain stores a chain and updates its owner to match. It shadows state.putChain, which is for changes
+// that cannot concern the owner.
 func (t *tx) putChain(c *placement.Chain) {
 	spared := t.spareUnsaved(c)
 	t.adjustOwner(c.ID, c)
 	if c.Spec.Acks != nil {
 		t.raiseDirectTTL(c)
-		t.timeMoves(c)
+		t.suspendOrResumeMoves(c)
 	}
 	t.state.putChain(c)
 	t.endDrainWithoutReport(spared...)
@@ -138,8 +139,9 @@ func (t *tx) removeChain(c *placement.Chain) {
 	t.state.removeChain(c)
 }
 
-// adjustOwner makes the owner of a chain fit the new version c, which has not been stored
-// yet, or nil if the chain is deleted. Only the owner itself can end its ownership.
+// adjustOwner updates the owner record for a chain that is about to be stored; c is nil if the chain is
+// deleted. An active owner is never removed here, because it may still be acting: it is only asked to give
+// the chain back.
 func (t *tx) adjustOwner(id placement.ChainID, c *placement.Chain) {
 	o, needed := t.owners.of(id), c != nil && c.Spec.Owned
 	switch {
@@ -151,14 +153,14 @@ func (t *tx) adjustOwner(id placement.ChainID, c *placement.Chain) {
 		}
 	case o.Yielding == "" || c == nil && o.Yielding != placement.YieldDeleted:
 		if cause := o.MustYield(c); cause != "" {
-			t.yield(o, "", cause)
+			t.askToYield(o, "", cause)
 		}
 	}
 }
 
 func (t *tx) recordOwner(kind placement.Kind, chain placement.ChainID, from, to placement.NodeID, why placement.Reason) {
-	why.Detail = clip(why.Detail)
-	t.record(nil, placement.Decision{
+	why.Detail = truncate(why.Detail)
+	t.recordDecision(nil, placement.Decision{
 		Kind: kind, Cause: placement.CauseOwner, Chain: chain, From: from, To: to,
 		ScoreFrom: placement.NoScore, ScoreTo: placement.NoScore, Reason: why,
 	}, placement.Accepted)
@@ -187,7 +189,7 @@ func (t *tx) handOver(b *HandOver) Result {
 	if o := t.owners.of(b.Chain); b.Cause == placement.YieldBalance {
 		t.countRefill(o.Node, o.To, true)
 	}
-	t.ownerChanged(b.Chain)
+	t.notifyOwnerChange(b.Chain)
 	return Result{Chain: t.chain(b.Chain)}
 }
 
@@ -206,7 +208,7 @@ func (t *tx) handOverCopy(c *placement.Chain, d placement.Decision) placement.Ve
 // evictOwner asks an owner that scores below the floor to hand over, and records the decision with its scores
 // (docs/internals/rules.md#o14).
 func (t *tx) evictOwner(c *placement.Chain, d placement.Decision) placement.Verdict {
-	o, v := t.owners.of(c.ID), t.live()
+	o, v := t.owners.of(c.ID), t.liveView()
 	if o.Pool != "" || d.To == o.Node {
 		return placement.Refuse(placement.StaleDecision, "node %s cannot hand chain %s over to %s", o.Node, c.ID, d.To)
 	}
@@ -219,15 +221,15 @@ func (t *tx) evictOwner(c *placement.Chain, d placement.Decision) placement.Verd
 	next := *o
 	next.To = d.To
 	next.Yielding = placement.YieldBalance
-	t.record(nil, d, placement.Accepted)
+	t.recordDecision(nil, d, placement.Accepted)
 	t.owners.set(c.ID, &next)
 	return placement.Verdict{}
 }
 
-// requestHandOver asks the owner of c to hand over to another node. With to "", it chooses
-// one. The caller gives the chain a new revision.
+// requestHandOver asks a chain's owner to hand over to the given node, and chooses a successor if none is
+// given. The caller gives the chain a new revision.
 func (t *tx) requestHandOver(c *placement.Chain, to placement.NodeID, cause placement.YieldCause) placement.Verdict {
-	o, v := t.owners.of(c.ID), t.live()
+	o, v := t.owners.of(c.ID), t.liveView()
 	switch {
 	case o.Vacant():
 		return placement.Refuse(placement.NoOwner, "chain %s has no owner", c.ID)
@@ -240,7 +242,8 @@ func (t *tx) requestHandOver(c *placement.Chain, to placement.NodeID, cause plac
 			return verdict
 		}
 	case cause == placement.YieldImpaired && o.Replication != nil && len(o.Replication.Ceilings) > 0:
-		// The best copy may be no live holder, so the seals choose it (docs/internals/rules.md#r12).
+		// Name no successor. The most advanced copy may not be a live holder, so the positions that the copies
+		// report in the failover decide (docs/internals/rules.md#r12).
 	default:
 		next := v.Successor(c, func(n *placement.Node) int { return t.owners.byNode.count(n.ID) + 1 })
 		if next == nil {
@@ -248,13 +251,13 @@ func (t *tx) requestHandOver(c *placement.Chain, to placement.NodeID, cause plac
 		}
 		to = next.ID
 	}
-	t.yield(o, to, cause)
+	t.askToYield(o, to, cause)
 	return placement.Verdict{}
 }
 
-// yield asks an owner to give its chain back. If it was asked before, only the successor
+// askToYield asks an owner to give its chain back. If it was asked before, only the successor
 // changes, unless the chain is deleted. The caller gives the chain a new revision.
-func (t *tx) yield(o *placement.Owner, to placement.NodeID, cause placement.YieldCause) {
+func (t *tx) askToYield(o *placement.Owner, to placement.NodeID, cause placement.YieldCause) {
 	next := *o
 	if next.To = to; to != "" && o.Pool == "" {
 		next.To = t.node(to).ID // the state's copy of the id
@@ -288,7 +291,7 @@ func (t *tx) releaseOwners(b *ReleaseOwners) Result {
 		if x.Failed {
 			why = placement.ReasonGaveUp
 		}
-		t.free(o, placement.KindRelease, placement.Reason{Name: why}, x.Failed)
+		t.freeChain(o, placement.KindRelease, placement.Reason{Name: why}, x.Failed)
 		t.noteEnding(o, x.Ending)
 	}
 	return r
@@ -310,21 +313,21 @@ func (t *tx) expireLease(b *ExpireLease) Result {
 // endLease frees everything that a process owns.
 func (t *tx) endLease(node placement.NodeID, process placement.Incarnation, why placement.Reason) {
 	for _, o := range t.owners.ownedBy(node, process) {
-		t.free(o, placement.KindExpire, why, false)
+		t.freeChain(o, placement.KindExpire, why, false)
 		t.noteEnding(o, t.endingWithoutRelease(o))
 	}
 }
 
-// free ends the present ownership of a chain. If a successor was chosen and can own the
-// chain, it becomes the owner at once, unless the chain has acks (docs/internals/rules.md#r5).
-func (t *tx) free(o *placement.Owner, kind placement.Kind, why placement.Reason, failed bool) {
+// freeChain ends the current ownership of a chain. If a successor was chosen and can own the chain, it
+// becomes the owner at once. A database must wait for [GrantPrimary] instead (docs/internals/rules.md#r5).
+func (t *tx) freeChain(o *placement.Owner, kind placement.Kind, why placement.Reason, failed bool) {
 	vacant, next := t.vacate(o, kind, why, failed), t.node(o.To)
 	if vacant == nil || next == nil || !t.grant(o.Chain, next, placement.Reason{Name: placement.ReasonSuccessor}).OK() {
-		t.ownerChanged(o.Chain)
+		t.notifyOwnerChange(o.Chain)
 	}
 }
 
-// vacate ends the present ownership of a chain. It returns the vacant one that follows, or nil if the
+// vacate ends the current ownership of a chain. It returns the new, vacant owner record, or nil if the
 // chain needs no owner. The caller gives the chain a new revision.
 func (t *tx) vacate(o *placement.Owner, kind placement.Kind, why placement.Reason, failed bool) *placement.Owner {
 	t.recordOwner(kind, o.Chain, o.Node, "", why)
@@ -340,14 +343,14 @@ func (t *tx) vacate(o *placement.Owner, kind placement.Kind, why placement.Reaso
 	case o.Yielding == placement.YieldDeleted: // o owned an earlier chain with this id
 		vacant = t.newOwner(c)
 	default:
-		vacant.To, vacant.Replication = o.To, sealed(o)
+		vacant.To, vacant.Replication = o.To, sealedReplication(o)
 	}
 	vacant.Backoffs = o.Backoffs
 	if o.Yielding != placement.YieldDeleted {
 		vacant.Suspicion = o.Suspicion
 	}
 	if failed {
-		vacant.Backoffs = t.backedOff(o)
+		vacant.Backoffs = t.backoffsAfterFailure(o)
 	}
 	t.owners.set(o.Chain, vacant)
 	return vacant
@@ -356,9 +359,9 @@ func (t *tx) vacate(o *placement.Owner, kind placement.Kind, why placement.Reaso
 // ownerBackoffMax limits how long other nodes are preferred to one that gave a chain up.
 const ownerBackoffMax = time.Minute
 
-// backedOff returns the backoffs of a chain that o has given up without being asked. The
-// backoff doubles if o owned the chain for less than ownerBackoffMax.
-func (t *tx) backedOff(o *placement.Owner) []placement.Backoff {
+// backoffsAfterFailure returns a chain's backoffs after its owner has given it up without being asked. That
+// owner's backoff doubles if it had the chain for less than ownerBackoffMax.
+func (t *tx) backoffsAfterFailure(o *placement.Owner) []placement.Backoff {
 	failures := 1
 	for _, b := range o.Backoffs {
 		if b.Node == o.Node && t.now.Sub(o.Since) < ownerBackoffMax {
@@ -373,17 +376,18 @@ func (t *tx) backedOff(o *placement.Owner) []placement.Backoff {
 	return append(others, placement.Backoff{Node: o.Node, Failures: failures, Until: t.now.Add(wait)})
 }
 
-// leaseChanged records that leases may be longer, or will be shorter, than before.
-func (t *tx) leaseChanged() {
+// raiseLeaseMax raises the upper bounds on running leases after the lease duration may have changed. It
+// never lowers them, because longer leases may still be running; see [SettleLeases].
+func (t *tx) raiseLeaseMax() {
 	if t.level >= feature.Owners {
-		v := t.live()
+		v := t.liveView()
 		t.owners.ttlMax = max(t.owners.ttlMax, v.LeaseTTL())
 		t.raiseDirectTTLs()
 	}
 }
 
 func (t *tx) settleLeases(b *SettleLeases) Result {
-	v := t.live()
+	v := t.liveView()
 	if b.TTL != v.LeaseTTL() {
 		return refuse(placement.StaleConfig, "leases last %v, not %v", v.LeaseTTL(), b.TTL)
 	}
@@ -394,9 +398,9 @@ func (t *tx) settleLeases(b *SettleLeases) Result {
 	return Result{}
 }
 
-// superseded records that a newer process of a node has been announced, and frees what the
-// process ended owned, which is known to have ended (0 = none).
-func (t *tx) superseded(n *placement.Node, ended placement.Incarnation) {
+// supersedeLeases marks the leases of a node's earlier processes as superseded by the new process. ended
+// names a process that is known to have exited, or is 0. That process's chains are freed at once.
+func (t *tx) supersedeLeases(n *placement.Node, ended placement.Incarnation) {
 	for _, process := range t.owners.processesOf(n.ID) {
 		lease, _ := t.owners.leases.Get(process)
 		switch {

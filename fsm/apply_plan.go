@@ -12,14 +12,15 @@ import (
 // PlanNodesMax is how many drains, and how many weights, an [ApplyPlan] may have.
 const PlanNodesMax = 1000
 
-// Basis identifies the nodes and the configuration for which a change was forecast. It is equal
-// again when they are.
+// Basis is a fingerprint of the nodes and the configuration for which a plan was forecast. If a change to
+// them is undone, the fingerprint matches again.
 type Basis struct {
 	Nodes  uint32 `cbor:"1,keyasint"`
 	Config uint32 `cbor:"2,keyasint"`
 }
 
-// ApplyPlan makes all of its changes or, unless the state still has the basis, none. Level 7.
+// ApplyPlan applies an operator's plan atomically. It is refused if the state no longer matches Basis.
+// Added in feature level 7.
 type ApplyPlan struct {
 	Basis   Basis              `cbor:"1,keyasint"`
 	Drain   []placement.NodeID `cbor:"2,keyasint,omitempty"`
@@ -50,9 +51,9 @@ func (p *ApplyPlan) Parts(v *placement.View) []Body {
 	return parts
 }
 
-// BasisOf returns the basis of a state. It covers what operators and failures change about nodes,
-// but not what copies, reports, a restart or a freeze do. Apply depends on it, so a change of what
-// it covers needs a feature level.
+// BasisOf returns the fingerprint of a state. It covers the configuration, and what operators and failures
+// change about nodes. Moved copies, reports, restarts and freezes do not affect it. Apply depends on the
+// result, so changing what it covers needs a new feature level.
 func BasisOf(v *placement.View) Basis {
 	nodes, config := sha256.New(), sha256.New()
 	fmt.Fprintf(nodes, "%q\n", v.Lineage)
@@ -60,15 +61,15 @@ func BasisOf(v *placement.View) Basis {
 		writeBasis(nodes, n)
 		return true
 	})
-	if err := modes.enc.NewEncoder(config).Encode(configRecord(v.Config)); err != nil {
-		panic(err) // all fields are plain
+	if err := cborModes.enc.NewEncoder(config).Encode(configRecord(v.Config)); err != nil {
+		panic(err) // these field types always encode
 	}
 	return Basis{binary.BigEndian.Uint32(nodes.Sum(nil)), binary.BigEndian.Uint32(config.Sum(nil))}
 }
 
 func writeBasis(w io.Writer, n *placement.Node) {
 	eligibility := n.Eligibility
-	if eligibility == placement.Drained { // only because copies have moved
+	if eligibility == placement.Drained { // finishing a drain must not change the basis
 		eligibility = placement.Draining
 	}
 	fmt.Fprintf(w, "%q %q %q %t %d %q %q %d %d", n.ID, n.State, eligibility, n.Absent(), int64(n.Weight),
@@ -85,7 +86,7 @@ func writeBasis(w io.Writer, n *placement.Node) {
 	fmt.Fprintln(w)
 }
 
-// Check refuses unless v has the basis b.
+// Check returns a refusal if the state no longer matches the fingerprint.
 func (b Basis) Check(v *placement.View) placement.Verdict {
 	const advice = "nothing was applied: run holdfast plan again"
 	switch now := BasisOf(v); {
@@ -97,12 +98,13 @@ func (b Basis) Check(v *placement.View) placement.Verdict {
 	return placement.Verdict{}
 }
 
-// applyPlan records each part as an act of its own, so that the audit of a node shows it.
+// applyPlan applies a plan. Each part gets its own audit record, so that it shows in the audit log of its
+// node.
 func (t *tx) applyPlan(b *ApplyPlan) Result {
 	if t.level < placement.GoalsLevel {
 		return refuse(placement.Unsupported, "plan apply: every server must first be upgraded; the cluster is at feature level %d", t.level)
 	}
-	v := t.live()
+	v := t.liveView()
 	if verdict := b.Basis.Check(&v); !verdict.OK() {
 		return refused(verdict)
 	}
@@ -113,7 +115,7 @@ func (t *tx) applyPlan(b *ApplyPlan) Result {
 		op := *t.op
 		op.Body = body
 		part := &tx{state: t.state, batch: t.batch, op: &op}
-		old := part.subject()
+		old := part.captureSubject()
 		switch body := body.(type) { // none is refused after check
 		case *PutConfig:
 			part.putConfig(body)
@@ -122,7 +124,7 @@ func (t *tx) applyPlan(b *ApplyPlan) Result {
 		case *SetEligibility:
 			part.setEligibility(body)
 		}
-		if op.fromClient() {
+		if op.isAudited() {
 			part.recordAct(&old)
 		}
 	}

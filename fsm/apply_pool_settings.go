@@ -10,7 +10,7 @@ func (b PutPool) WithSettings(s placement.PoolSettings) *PutPool {
 	return &b
 }
 
-// settings returns the settings that the operation gives to the pool old, which may be nil.
+// settings returns the pool's settings after the operation. old is nil for a new pool.
 func (b *PutPool) settings(old *placement.Pool) *placement.PoolSettings {
 	switch s := (*placement.PoolSettings)(b.Settings); {
 	case s == nil && old != nil:
@@ -25,7 +25,7 @@ func (b *PutPool) settings(old *placement.Pool) *placement.PoolSettings {
 // changeSettings stores a pool whose settings or chains_max have changed, and applies them to its chains.
 func (t *tx) changeSettings(old, p *placement.Pool) Result {
 	was, is := old.Policy(), p.Policy()
-	chains := t.following(p.ID, was, is)
+	chains := t.chainsWithNewDefaults(p.ID, was, is)
 	var grows int64
 	for _, c := range chains {
 		grows += SpecMemory(c.Spec) - SpecMemory(t.chain(c.ID).Spec)
@@ -33,7 +33,7 @@ func (t *tx) changeSettings(old, p *placement.Pool) Result {
 	if size, ok := t.hasRoom(t.enforcedQuota(), grows); grows > 0 && !ok {
 		return Result{Code: placement.QuotaExceeded, Detail: size.refusal("these defaults")}
 	}
-	v := t.live()
+	v := t.liveView()
 	if is.WorkersMin != was.WorkersMin {
 		owned := v.MembersOf(p.ID).Chains.Len() - t.owners.byNode.count(placement.NodeID(p.ID)+":")
 		p.Starting = is.WorkersMin > 0 && owned == 0
@@ -52,8 +52,8 @@ func (t *tx) changeSettings(old, p *placement.Pool) Result {
 	return Result{}
 }
 
-// following returns new versions of the chains of a pool whose specs change with its defaults.
-func (t *tx) following(pool placement.PoolID, was, is placement.PoolSettings) (chains []*placement.Chain) {
+// chainsWithNewDefaults returns updated clones of the chains whose specs change with their pool's defaults.
+func (t *tx) chainsWithNewDefaults(pool placement.PoolID, was, is placement.PoolSettings) (chains []*placement.Chain) {
 	var before, after placement.Spec
 	was.Fill(&before)
 	is.Fill(&after)
@@ -64,7 +64,7 @@ func (t *tx) following(pool placement.PoolID, was, is placement.PoolSettings) (c
 		old := t.chain(id)
 		if spec := is.Follow(was, *old.Spec); !spec.Equal(old.Spec) {
 			c := old.Clone()
-			c.Spec = t.specs.share(&spec)
+			c.Spec = t.specs.intern(&spec)
 			chains = append(chains, c)
 		}
 		return true
@@ -72,7 +72,8 @@ func (t *tx) following(pool placement.PoolID, was, is placement.PoolSettings) (c
 	return chains
 }
 
-// setStarting records whether a pool waits for its minimum of workers. Nobody waits for that change.
+// setStarting records whether a pool waits for its minimum of workers. It adds no revision, because no
+// reader waits for this change.
 func (s *state) setStarting(id placement.PoolID, starting bool) {
 	old := s.pool(id)
 	starting = starting && old.Policy().WorkersMin > 0
@@ -83,7 +84,8 @@ func (s *state) setStarting(id placement.PoolID, starting bool) {
 	}
 }
 
-// checkPooledLevel refuses what the builds of an older cluster refuse for the chain of a pool.
+// checkPooledLevel refuses the spec fields that a pool's chain may have only from
+// [placement.PoolSettingsLevel] on. Older builds refuse them, and all servers must agree.
 func (t *tx) checkPooledLevel(spec *placement.Spec) error {
 	if spec.Pool == "" || t.level >= placement.PoolSettingsLevel {
 		return nil

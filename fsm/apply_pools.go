@@ -13,11 +13,11 @@ func unknownPool(id placement.PoolID) Result {
 	return refuse(placement.UnknownPool, "pool %.80s does not exist; to create it: holdfast pool create %.80[1]s", id)
 }
 
-// openPool returns a pool that may get chains and workers, or else nil and the refusal.
-func (t *tx) openPool(id placement.PoolID) (*placement.Pool, Result) {
+// activePool returns a pool that may get chains and workers, or else nil and the refusal.
+func (t *tx) activePool(id placement.PoolID) (*placement.Pool, Result) {
 	switch p := t.pool(id); {
 	case t.level < placement.PoolsLevel:
-		return nil, t.tooEarly("pool")
+		return nil, t.needsUpgrade("pool")
 	case p == nil:
 		return nil, unknownPool(id)
 	case p.Deleted:
@@ -30,7 +30,7 @@ func (t *tx) openPool(id placement.PoolID) (*placement.Pool, Result) {
 // storePool stores p with a new revision.
 func (t *tx) storePool(p *placement.Pool) {
 	t.setPool(p)
-	t.changed(Change{Revision: t.nextRevision(), Kind: ChangePool, ID: string(p.ID), Pool: p.ID})
+	t.noteChange(Change{Revision: t.nextRevision(), Kind: ChangePool, ID: string(p.ID), Pool: p.ID})
 }
 
 // checkPoolGeneration refuses a write that requires another generation of the pool. 0 requires none.
@@ -38,7 +38,7 @@ func (t *tx) checkPoolGeneration(id placement.PoolID, want placement.Generation)
 	switch p := t.pool(id); {
 	case want == 0:
 	case t.level < feature.Steady:
-		return t.tooEarly("a conditional change of a pool")
+		return t.needsUpgrade("a conditional change of a pool")
 	case p == nil:
 		return refuse(placement.StaleGeneration, "pool %.80s does not exist, and so is not at generation %d", id, want)
 	case p.Generation != want:
@@ -49,10 +49,10 @@ func (t *tx) checkPoolGeneration(id placement.PoolID, want placement.Generation)
 
 func (t *tx) putPool(b *PutPool) Result {
 	if t.level < placement.PoolsLevel {
-		return t.tooEarly("pool")
+		return t.needsUpgrade("pool")
 	}
 	if b.Settings != nil && t.level < placement.PoolSettingsLevel {
-		return t.tooEarly("settings")
+		return t.needsUpgrade("settings")
 	}
 	p := &placement.Pool{
 		ID: b.Pool, Slots: b.Slots, OnDemand: b.OnDemand, OnSilence: cmp.Or(b.OnSilence, placement.SilenceStop),
@@ -107,7 +107,7 @@ func (t *tx) createPool(p *placement.Pool) Result {
 	if taken != "" {
 		return refuse(placement.Exists, "pool %s needs the id of chain %s, which exists; choose another name", p.ID, taken)
 	}
-	spec := t.specs.share(p.DefaultSpec())
+	spec := t.specs.intern(p.DefaultSpec())
 	if size, ok := t.hasRoom(t.enforcedQuota(), poolMemory+int64(p.Slots)*memoryOfChain(p.Slot(p.Slots), spec)); !ok {
 		return Result{Code: placement.QuotaExceeded, Detail: size.refusal("this pool")}
 	}
@@ -120,13 +120,14 @@ func (t *tx) createPool(p *placement.Pool) Result {
 	return Result{Created: true}
 }
 
-// deletePool leaves the pool in the state until its last session has ended, so that no pool of the
-// same name maps keys in another way meanwhile (docs/internals/rules.md#w9).
+// deletePool deletes a pool's chains and stops its workers. The pool stays in the state until its last
+// session has ended. Otherwise a new pool with the same name could map keys differently while old workers
+// still run (docs/internals/rules.md#w9).
 func (t *tx) deletePool(b *DeletePool) Result {
 	old := t.pool(b.Pool)
 	switch {
 	case t.level < placement.PoolsLevel:
-		return t.tooEarly("pool")
+		return t.needsUpgrade("pool")
 	case old == nil:
 		return refuse(placement.UnknownPool, "pool %.80s does not exist", b.Pool)
 	}
@@ -142,7 +143,7 @@ func (t *tx) deletePool(b *DeletePool) Result {
 		t.removeChain(t.chain(id))
 	}
 	for _, id := range workers {
-		t.stop(t.worker(id))
+		t.beginStop(t.worker(id))
 	}
 	t.finishDeletion(p.ID)
 	return Result{}
@@ -152,12 +153,12 @@ func (t *tx) deletePool(b *DeletePool) Result {
 func (t *tx) finishDeletion(id placement.PoolID) {
 	if t.pool(id).Deleted && t.pools.membersOf(id).workers.Len() == 0 {
 		t.dropPool(id)
-		t.changed(Change{Revision: t.nextRevision(), Kind: ChangePool, ID: string(id), Deleted: true, Pool: id})
+		t.noteChange(Change{Revision: t.nextRevision(), Kind: ChangePool, ID: string(id), Deleted: true, Pool: id})
 	}
 }
 
 func (t *tx) setBrake(b *SetBrake) Result {
-	old, refusal := t.openPool(b.Pool)
+	old, refusal := t.activePool(b.Pool)
 	switch {
 	case old == nil:
 		return refusal
@@ -190,8 +191,8 @@ func (t *tx) resumePools(b *ResumePools) Result {
 	return Result{}
 }
 
-// keepPool returns the spec of an operation on the chain old, which may be nil, before it is
-// normalized. A client that knows no pools leaves the chain in its pool.
+// keepPool returns the operation's spec, not yet normalized, with the existing chain's pool filled in. So a
+// client that does not know pools cannot take a chain out of its pool. old is nil for a new chain.
 func (b *PutChain) keepPool(old *placement.Chain) (placement.Spec, error) {
 	spec := b.Spec.spec()
 	switch {
@@ -210,25 +211,25 @@ func (b *PutChain) keepPool(old *placement.Chain) (placement.Spec, error) {
 	return spec, nil
 }
 
-// mayCreate checks what pools have to say about a new chain that a client names.
+// mayCreate refuses a new chain if a pool reserves its id, or if the chain's own pool is missing or full.
 func (t *tx) mayCreate(id placement.ChainID, spec *placement.Spec) Result {
 	if t.pools.all.Len() > 0 {
-		if p := new(t.live()).ReservedBy(id); p != nil {
+		if p := new(t.liveView()).ReservedBy(id); p != nil {
 			return refuse(placement.Exists, "chain id %s is reserved: only pool %s creates that chain; choose another id", id, p.ID)
 		}
 	}
 	if spec.Pool == "" {
 		return Result{}
 	}
-	p, refusal := t.openPool(spec.Pool)
-	if p != nil && t.full(p) {
+	p, refusal := t.activePool(spec.Pool)
+	if p != nil && t.isPoolFull(p) {
 		return refuse(placement.PoolFull, "pool %s has reached its chains_max of %d; delete chains, or raise it", p.ID, p.ChainsMax)
 	}
 	return refusal
 }
 
-// full reports whether a pool may get no more chains.
-func (t *tx) full(p *placement.Pool) bool {
+// isPoolFull reports whether a pool may get no more chains.
+func (t *tx) isPoolFull(p *placement.Pool) bool {
 	return p.ChainsMax > 0 && t.pools.membersOf(p.ID).chains.Len() >= p.ChainsMax
 }
 
@@ -242,16 +243,17 @@ func (t *tx) deletePoolChain(c *placement.Chain) Result {
 	return Result{Chain: c}
 }
 
-// useKeys is the first use of keys (docs/internals/rules.md#w10).
+// useKeys creates and grants the chains of keys that are used for the first time
+// (docs/internals/rules.md#w10).
 func (t *tx) useKeys(b *UseKeys) Result {
-	p, refusal := t.openPool(b.Pool)
+	p, refusal := t.activePool(b.Pool)
 	switch {
 	case p == nil:
 		return refusal
 	case !p.OnDemand:
 		return refuse(placement.Invalid, "pool %s creates no chains on demand", p.ID)
 	}
-	v, spec, quota := t.live(), t.specs.share(p.DefaultSpec()), t.enforcedQuota()
+	v, spec, quota := t.liveView(), t.specs.intern(p.DefaultSpec()), t.enforcedQuota()
 	return eachItem("keys", b.Items, func(x Use) placement.Code {
 		id, err := p.ChainOf(x.Key)
 		switch {
@@ -259,7 +261,7 @@ func (t *tx) useKeys(b *UseKeys) Result {
 			return placement.Invalid
 		case t.chain(id) != nil:
 			return placement.Accepted
-		case t.full(p):
+		case t.isPoolFull(p):
 			return placement.PoolFull
 		}
 		if _, ok := t.hasRoom(quota, memoryOfChain(id, spec)+int64(len(x.Key))); !ok {
@@ -290,17 +292,17 @@ func eachItem[T any](field string, items []T, apply func(T) placement.Code) Resu
 	return r
 }
 
-// withCopies returns the chain, or nil if it does not exist or belongs to a pool. A copy with the id
-// of a pool's chain is that of another chain.
-func (s *state) withCopies(id placement.ChainID) *placement.Chain {
+// nonPoolChain returns the chain, or nil if it does not exist or belongs to a pool. A pool's chain has no
+// copies, so any copy with its id comes from a different chain.
+func (s *state) nonPoolChain(id placement.ChainID) *placement.Chain {
 	if c := s.chain(id); c != nil && c.Spec.Pool == "" {
 		return c
 	}
 	return nil
 }
 
-// needsCopies refuses an operation on the copies or the content of a pool's chain.
-func (t *tx) needsCopies() placement.Verdict {
+// checkHasCopies refuses an operation on the copies or the content of a pool's chain.
+func (t *tx) checkHasCopies() placement.Verdict {
 	var id placement.ChainID
 	switch b := t.op.Body.(type) {
 	case *CommitContent:

@@ -7,7 +7,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// A write with a generation changes only the pool that has it, and needs level 13.
+// A write with a generation changes only the pool that has it, and needs feature level 13.
 func TestGenerationOfAPool(t *testing.T) {
 	r := newRigAt(t, feature.Steady-1)
 	r.do(&PutPool{Pool: "p"})

@@ -11,9 +11,9 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// progress extends a move's deadline if bytes have arrived (docs/internals/rules.md#s8). It reports
+// recordProgress extends a move's deadline if bytes have arrived (docs/internals/rules.md#s8). It reports
 // whether anything changed. The chain keeps its revision.
-func (t *tx) progress(c *placement.Chain, h *placement.Holder, item *placement.ReportItem) bool {
+func (t *tx) recordProgress(c *placement.Chain, h *placement.Holder, item *placement.ReportItem) bool {
 	m := moveTo(c, h.Node, h.Epoch)
 	if m == nil || item.BytesDone <= m.BytesDone {
 		return false
@@ -30,36 +30,39 @@ func (t *tx) progress(c *placement.Chain, h *placement.Holder, item *placement.R
 		m.Marked = t.now
 		m.MarkedBytes = m.BytesDone
 		t.notePullRate(h.Node, m.Rate)
-		t.noteCrawling(c, m)
+		t.markIfSlow(c, m)
 	}
 	return true
 }
 
-// crawlDeadlines is for how many move deadlines a node counts as crawling after it was last seen to.
-const crawlDeadlines = 3
+// slowDeadlines is how long a node counts as slow after its last slow pull, in multiples of
+// Config.MoveDeadline.
+const slowDeadlines = 3
 
-// noteCrawling marks the target of a move if other nodes should be much faster, so that they get the next copies.
-func (t *tx) noteCrawling(c *placement.Chain, m *placement.Move) {
-	v := t.live()
+// markIfSlow marks the target of a move as slow if other nodes should be much faster, so that those get the
+// next copies.
+func (t *tx) markIfSlow(c *placement.Chain, m *placement.Move) {
+	v := t.liveView()
 	size := max(m.BytesTotal, v.SizeOf(c))
 	if pulls.FasterNodes(&v, m.To, size, float64(size-m.BytesDone)/float64(m.Rate)) != nil {
 		n := *t.node(m.To)
-		n.CrawlsUntil = t.now.Add(crawlDeadlines * t.config.MoveDeadline)
+		n.CrawlsUntil = t.now.Add(slowDeadlines * t.config.MoveDeadline)
 		t.putNode(&n)
 	}
 }
 
-// timedCopy is the size from which the duration of a finished copy says something about its node.
-const timedCopy = 16 << 20
+// timedBytesMin is the size of the smallest finished copy that is used to measure a node's pull rate.
+const timedBytesMin = 16 << 20
 
-// pullEnded records that the target h of a move has finished a copy of that size.
-func (t *tx) pullEnded(c *placement.Chain, h *placement.Holder, size int64) {
+// onPullDone extends the deadlines of a node's queued pulls and updates its pull rate, after the node has
+// finished a copy of the given size.
+func (t *tx) onPullDone(c *placement.Chain, h *placement.Holder, size int64) {
 	m := moveTo(c, h.Node, h.Epoch)
 	if m == nil || t.level < feature.Steady {
 		return
 	}
 	t.renewWaiting(c, m)
-	if size < timedCopy || h.Source == "" || c.Spec.Acks != nil || t.adopting(c, h.Node) {
+	if size < timedBytesMin || h.Source == "" || c.Spec.Acks != nil || t.isAdopting(c, h.Node) {
 		return
 	}
 	// The copy may have waited for a part of the time, so the node is at least this fast.
@@ -79,12 +82,12 @@ func (t *tx) notePullRate(id placement.NodeID, rate int64) {
 	n := *t.node(id)
 	n.PullRate = rate
 	old, _ := t.nodes.Set(id, &n)
-	t.counted.replace(old, &n)
+	t.nodeCounts.replace(old, &n)
 }
 
-// renewWaiting extends the deadlines of the moves that wait for their turn on a node, because the move
-// running of the chain c has advanced there (docs/internals/rules.md#s35). It does so at most every tenth
-// of the deadline.
+// renewWaiting extends the deadlines of the pulls that are queued on a node, because a running pull there
+// has made progress (docs/internals/rules.md#s35). Otherwise the queued pulls would time out behind a large
+// copy. Each deadline is extended at most once per tenth of Config.MoveDeadline.
 func (t *tx) renewWaiting(c *placement.Chain, running *placement.Move) {
 	deadline := t.now.Add(t.config.MoveDeadline)
 	recent := deadline.Add(-t.config.MoveDeadline / 10)
@@ -93,7 +96,7 @@ func (t *tx) renewWaiting(c *placement.Chain, running *placement.Move) {
 		if d.node != running.To || d.at > recent {
 			return false
 		}
-		if other := t.chain(d.chain); d.chain != c.ID && t.waitsFor(other, running) {
+		if other := t.chain(d.chain); d.chain != c.ID && t.isQueuedBehind(other, running) {
 			waiting = append(waiting, other.Clone())
 		}
 		return true
@@ -107,12 +110,12 @@ func (t *tx) renewWaiting(c *placement.Chain, running *placement.Move) {
 	}
 }
 
-// waitsFor reports whether the pull of c is behind a running move in the queue of their node. A pull that has
+// isQueuedBehind reports whether the pull of c is behind a running move in the queue of their node. A pull that has
 // begun and stopped is stuck instead, unless it had to give way to a more urgent one.
-func (t *tx) waitsFor(c *placement.Chain, running *placement.Move) bool {
-	h, v := c.Holder(running.To), t.live()
+func (t *tx) isQueuedBehind(c *placement.Chain, running *placement.Move) bool {
+	h, v := c.Holder(running.To), t.liveView()
 	if h == nil || c.Spec.Acks != nil || c.AwaitsContent || v.LiveCount(c) == 0 {
-		return false // it needs no slot, or could not use one
+		return false // the copy does not use the pull queue, or has no source
 	}
 	m := moveTo(c, h.Node, h.Epoch)
 	return m != nil && (m.BytesDone == 0 || pulls.Urgency(running.Cause) < pulls.Urgency(m.Cause))
@@ -145,9 +148,9 @@ func (s *state) indexDeadline(c *placement.Chain, m *placement.Move, sign int) {
 	}
 }
 
-// leaveSlowTarget keeps the next copy of c away from a node that was too slow for it. That is no failure
-// of the node, but it counts for the chain, so that the copy is not begun again and again.
-func (t *tx) leaveSlowTarget(c *placement.Chain, node placement.NodeID) {
+// avoidSlowTarget keeps a chain's next copy away from a node that was too slow. The failure counts against
+// the chain, not the node, so that the copy is not restarted forever.
+func (t *tx) avoidSlowTarget(c *placement.Chain, node placement.NodeID) {
 	backoff := placement.Backoff{Node: node, Until: t.now.Add(t.config.MoveDeadline)}
 	c.Backoffs = append(withoutBackoff(c.Backoffs, node), backoff)
 	c.Failures++

@@ -8,16 +8,20 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// arrivalsMax is how many arrivals a node remembers.
+// arrivalsMax limits Node.Arrivals, the copies that a node has recently taken from overloaded nodes.
 const arrivalsMax = 32
 
-// openRelief counts a move in the round of its overloaded victim, or refuses it if that round is used up
-// (docs/internals/rules.md#s36).
+// openRelief counts a move away from an overloaded node in the node's relief round, or refuses the move if
+// that round is used up (docs/internals/rules.md#s36).
+//
+// A relief round is a limited batch of moves, followed by a wait for their effect. The load average of n1
+// falls only slowly, so without the wait, all chains would leave n1 before the figure showed that the first
+// few moves were enough.
 func (t *tx) openRelief(victim placement.NodeID) placement.Verdict {
 	if t.level < feature.Steady {
 		return placement.Refuse(placement.Unsupported, "relief: it is not known at feature level %d", t.level)
 	}
-	n, v := *t.node(victim), t.live()
+	n, v := *t.node(victim), t.liveView()
 	round, ok := relief.Next(&v, victim, n.Relief)
 	if !ok {
 		return placement.Refuse(placement.Cooling, "node %s waits for the effect of giving up %d copies",
@@ -31,8 +35,10 @@ func (t *tx) openRelief(victim placement.NodeID) placement.Verdict {
 	return placement.Verdict{}
 }
 
-// countInRounds counts a decision in the rounds of evict_share (docs/internals/rules.md#s36). It refuses one that a
-// user's score has caused if a round is used up. It must be the last check of a decision.
+// countInRounds enforces evict_share, which limits how many chains a user's score may move from or to a
+// node in one batch, called a relief round (docs/internals/rules.md#s36). It counts the decision, or
+// refuses it if the round of either node is used up. It changes the state, so it must be the last check of
+// a decision.
 func (t *tx) countInRounds(d *placement.Decision) placement.Verdict {
 	v, owners := t.liveWithOwned(), d.Kind == placement.KindHandOver
 	switch {
@@ -44,7 +50,7 @@ func (t *tx) countInRounds(d *placement.Decision) placement.Verdict {
 	case t.level < feature.Paced:
 		return placement.Refuse(placement.Unsupported, "scored_by: it is not known at feature level %d", t.level)
 	case relief.Paced(&v):
-		from, to := t.party(d.From), t.party(d.To)
+		from, to := t.nodeOrWorker(d.From), t.nodeOrWorker(d.To)
 		given, ok := relief.Give(&v, from, owners)
 		if !ok {
 			return placement.Refuse(placement.Cooling, "%s waits for the effect of giving up %d chains (evict_share)",
@@ -67,34 +73,36 @@ func (t *tx) countInRounds(d *placement.Decision) placement.Verdict {
 	return placement.Verdict{}
 }
 
-// countRefill counts a chain that load balance brings to a node in the node's round, if it [relief.Recovers].
+// countRefill counts a balance move or hand-over in the target's Intake, if the target is being refilled
+// after a user's score took chains from it; see [relief.Recovers].
 func (t *tx) countRefill(from, to placement.NodeID, owners bool) {
 	v := t.liveWithOwned()
-	if n := t.party(to); n != nil && relief.Recovers(&v, n) {
+	if n := t.nodeOrWorker(to); n != nil && relief.Recovers(&v, n) {
 		taken, _ := relief.Take(&v, n, owners, relief.Chains(&v, from, owners))
 		t.putRounds(to, n.Relief, taken)
 	}
 }
 
-// liveWithOwned is [state.live] with the chains that each node owns.
+// liveWithOwned is like [state.liveView], but also sets OwnedBy, the chains that each node owns.
 func (t *tx) liveWithOwned() placement.View {
-	v := t.live()
+	v := t.liveView()
 	v.OwnedBy = heldTable{t.owners.byNode}
 	return v
 }
 
-// party returns a node, or a worker as a node, or nil.
-func (t *tx) party(id placement.NodeID) *placement.Node {
-	v := t.live()
+// nodeOrWorker returns a node, or a worker as a node, or nil.
+func (t *tx) nodeOrWorker(id placement.NodeID) *placement.Node {
+	v := t.liveView()
 	if w := v.WorkerAt(id); w != nil {
 		return w.AsNode()
 	}
 	return t.node(id)
 }
 
-// putRounds stores the rounds of a node or a worker.
+// putRounds stores the Relief and Intake of a node or worker: its latest batches of chains given up and
+// taken.
 func (t *tx) putRounds(id placement.NodeID, given, taken placement.Relief) {
-	v := t.live()
+	v := t.liveView()
 	if old := v.WorkerAt(id); old != nil {
 		w := *old
 		w.Relief = given
@@ -108,8 +116,8 @@ func (t *tx) putRounds(id placement.NodeID, given, taken placement.Relief) {
 	t.putNode(&n)
 }
 
-// clearSuspects forgets the copies that left a node in its last round. The node needs another one, so they
-// were not the cause of its trouble.
+// clearSuspects stops suspecting the copies that have recently left an overloaded node. The node must give
+// up more copies, so the earlier ones did not cause the overload.
 func (t *tx) clearSuspects(from *placement.Node) {
 	innocent := func(a placement.Arrival) bool { return a.From == from.ID && relief.Near(a, t.now) }
 	var changed []placement.Node
@@ -126,9 +134,9 @@ func (t *tx) clearSuspects(from *placement.Node) {
 	}
 }
 
-// completeRelief restarts the wait of the victim of a move. If the move was for a user's score, it also restarts
-// that of the target; otherwise it records the arrival there. It does nothing for a move that is no relief, or has
-// become a repair.
+// completeRelief is called when a move completes. If the move relieves its source node, that node's wait
+// for the effect starts again. For a move that a user's score caused, so does the target's wait. For an
+// overload, the target records the copy's arrival instead. A move that has become a repair is ignored.
 func (t *tx) completeRelief(c *placement.Chain, m *placement.Move) {
 	if !m.Relief || m.From == "" {
 		return
@@ -146,7 +154,7 @@ func (t *tx) completeRelief(c *placement.Chain, m *placement.Move) {
 			return
 		}
 	}
-	v := t.live()
+	v := t.liveView()
 	kept := relief.Suspects(&v, &target)
 	if kept == nil {
 		old := func(a placement.Arrival) bool { return !relief.Near(a, t.now) }
@@ -162,7 +170,7 @@ type reliefRecord struct {
 	Size  int            `cbor:"2,keyasint"`
 	Given int            `cbor:"3,keyasint"`
 
-	Number   int    `cbor:"4,keyasint,omitempty"` // this and the following: level 14
+	Number   int    `cbor:"4,keyasint,omitempty"` // from here on: feature level 14
 	Open     int    `cbor:"5,keyasint,omitempty"`
 	Base     int    `cbor:"6,keyasint,omitempty"`
 	ScoredBy string `cbor:"7,keyasint,omitempty"`

@@ -14,7 +14,7 @@ func (t *tx) removeNode(b *RemoveNode) Result {
 	if n == nil {
 		return unknownNode(b.Node)
 	}
-	if verdict := mayRemove(new(t.live()), n); !verdict.OK() {
+	if verdict := mayRemove(new(t.liveView()), n); !verdict.OK() {
 		return refused(verdict)
 	}
 	if b.AllowDataLoss && t.op.Reason == "" {
@@ -22,15 +22,15 @@ func (t *tx) removeNode(b *RemoveNode) Result {
 	}
 	var last []placement.ChainID
 	for _, id := range t.chainsWithDataOn(b.Node) {
-		if t.onlyCopy(t.chain(id), b.Node) {
+		if t.hasOnlyCopy(t.chain(id), b.Node) {
 			last = append(last, id)
 		}
 	}
 	if len(last) > 0 && !b.AllowDataLoss {
-		return t.lastCopies(b.Node, last)
+		return t.refuseLastCopy(b.Node, last)
 	}
 	recorded, survey := make(map[placement.ChainID]bool, len(last)), t.past.Survey
-	t.eachOn(b.Node, t.putChain, func(c *placement.Chain, _ *placement.Holder) bool {
+	t.editChainsOn(b.Node, t.putChain, func(c *placement.Chain, _ *placement.Holder) bool {
 		t.forgetHolder(c, b.Node, placement.ReasonNodeRemoved)
 		if _, found := slices.BinarySearch(last, c.ID); found {
 			recorded[c.ID] = true
@@ -48,15 +48,15 @@ func (t *tx) removeNode(b *RemoveNode) Result {
 	t.forgetUnlistedOn(b.Node)
 	t.forgetVersionsOn(b.Node)
 	removed, _ := t.nodes.Delete(b.Node)
-	t.counted.replace(removed, nil)
+	t.nodeCounts.replace(removed, nil)
 	if t.guard != nil {
 		t.dropFromGuard(b.Node)
 		t.adoptAfterGuard()
 	}
-	t.changed(Change{Revision: t.nextRevision(), Kind: ChangeNode, ID: string(b.Node), Deleted: true})
-	t.entry.node(b.Node, n, nil, t.rev)
+	t.noteChange(Change{Revision: t.nextRevision(), Kind: ChangeNode, ID: string(b.Node), Deleted: true})
+	t.entry.noteNode(b.Node, n, nil, t.rev)
 	if t.past.Survey > survey {
-		t.touchConfig() // every node learns that it must list its copies
+		t.bumpConfigGen() // every node learns that it must list its copies
 	}
 	t.endPause()
 	return Result{}
@@ -64,13 +64,13 @@ func (t *tx) removeNode(b *RemoveNode) Result {
 
 // RemovableRunning reports whether n may still be running, and can be removed nevertheless.
 func (v *View) RemovableRunning(n *placement.Node) bool {
-	return reachable(n.State) && mayRemove(&v.View, n).OK()
+	return mayBeRunning(n.State) && mayRemove(&v.View, n).OK()
 }
 
 // mayRemove refuses a node that may be running, unless it is drained.
 func mayRemove(v *placement.View, n *placement.Node) placement.Verdict {
 	switch {
-	case !reachable(n.State):
+	case !mayBeRunning(n.State):
 		return placement.Verdict{}
 	case v.FeatureLevel < placement.ConditionsLevel:
 		return placement.Refuse(placement.NodeNotEmpty, "node %s is %s; only a node that is dead or has left can be removed", n.ID, n.State)
@@ -80,9 +80,9 @@ func mayRemove(v *placement.View, n *placement.Node) placement.Verdict {
 	return placement.Verdict{}
 }
 
-// lastCopies returns the refusal to remove a node that has the last copy of some chains.
-func (t *tx) lastCopies(node placement.NodeID, last []placement.ChainID) Result {
-	if t.level < VersionsLevel { // remembered answers are part of the state
+// refuseLastCopy returns the refusal to remove a node that has the last copy of some chains.
+func (t *tx) refuseLastCopy(node placement.NodeID, last []placement.ChainID) Result {
+	if t.level < VersionsLevel { // keep the old text, which the replicated request table stores
 		return refuse(placement.LastCopy, "node %s has the only remaining copy of chain %s; bring it back, or remove it with --allow-data-loss and a reason", node, last[0])
 	}
 	what, then := "chain "+string(last[0]), "the data is given up"
@@ -98,12 +98,12 @@ func (t *tx) lastCopies(node placement.NodeID, last []placement.ChainID) Result 
 // recordDataLoss records that the last copy of c was removed with its node, and searches for an
 // older version. Where that is impossible and no other holder has bytes, the chain begins empty.
 func (t *tx) recordDataLoss(c *placement.Chain, node placement.NodeID) {
-	t.record(c, placement.Decision{
+	t.recordDecision(c, placement.Decision{
 		Kind: placement.KindDrop, Cause: placement.CauseForced, Chain: c.ID, From: node,
 		ScoreFrom: placement.NoScore, ScoreTo: placement.NoScore,
 		Reason: placement.Reason{Name: placement.ReasonAllowDataLoss, Detail: t.op.Reason},
 	}, placement.Accepted)
-	if c.Spec.Acks != nil { // its members decide what is lost (docs/internals/rules.md#r7)
+	if c.Spec.Acks != nil { // a database's member set determines what is lost (docs/internals/rules.md#r7)
 		return
 	}
 	if !t.beginSearch(c, node) && !slices.ContainsFunc(c.Holders, func(h placement.Holder) bool { return h.Phase != placement.Pulling }) {
@@ -111,19 +111,19 @@ func (t *tx) recordDataLoss(c *placement.Chain, node placement.NodeID) {
 	}
 }
 
-// forgetContent makes c count again as a chain that never had a copy (docs/internals/rules.md#s1). Its
-// pulling holders have no source.
+// forgetContent resets a chain to one that never had a copy (docs/internals/rules.md#s1). It cancels the
+// open moves, which have no source left.
 func (t *tx) forgetContent(c *placement.Chain) {
 	for len(c.Moves) > 0 {
-		t.callOff(c, &c.Moves[0], placement.ReasonAllowDataLoss, "no copy is left to pull from")
+		t.cancelOpenMove(c, &c.Moves[0], placement.ReasonAllowDataLoss, "no copy is left to pull from")
 	}
 	c.Holders, c.EverReady, c.Content = nil, false, nil
 }
 
-// chainsWithDataOn returns the chains that have a copy with bytes on node: a listed one or,
-// from level 2 on, an unlisted one.
+// chainsWithDataOn returns the chains that have a copy with bytes on node: a listed one or, from feature
+// level 2 on, an unlisted one.
 func (t *tx) chainsWithDataOn(node placement.NodeID) []placement.ChainID {
-	v := t.live()
+	v := t.liveView()
 	var list []placement.ChainID
 	v.ChainsOn(node, func(c *placement.Chain, h *placement.Holder) bool {
 		if h.Phase != placement.Pulling {
@@ -133,7 +133,7 @@ func (t *tx) chainsWithDataOn(node placement.NodeID) []placement.ChainID {
 	})
 	if t.level >= feature.Adoption {
 		for _, s := range t.unlisted.on(node, "") {
-			if s.Verdict != CopyDiscard && t.withCopies(s.Chain) != nil {
+			if s.Verdict != CopyDiscard && t.nonPoolChain(s.Chain) != nil {
 				list = append(list, s.Chain)
 			}
 		}
@@ -142,14 +142,14 @@ func (t *tx) chainsWithDataOn(node placement.NodeID) []placement.ChainID {
 	return slices.Compact(list)
 }
 
-// onlyCopy reports whether no other node has the current content of c, in a listed copy,
+// hasOnlyCopy reports whether no other node has the current content of c, in a listed copy,
 // lost or not, or in an unlisted one.
-func (t *tx) onlyCopy(c *placement.Chain, node placement.NodeID) bool {
+func (t *tx) hasOnlyCopy(c *placement.Chain, node placement.NodeID) bool {
 	listed := func(h placement.Holder) bool {
 		return h.Node != node && h.Phase == placement.Ready && h.SHA256 == c.SHA256()
 	}
 	unlisted := func(s UnlistedCopy) bool {
-		return s.Node != node && s.Verdict != CopyDiscard && s.contentOf(c, s.Verdict)
+		return s.Node != node && s.Verdict != CopyDiscard && s.countsAsCurrent(c, s.Verdict)
 	}
 	return !slices.ContainsFunc(c.Holders, listed) &&
 		(t.level < feature.Adoption || !slices.ContainsFunc(t.unlisted.of(c.ID), unlisted))

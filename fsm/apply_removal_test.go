@@ -22,7 +22,8 @@ func TestRunningNodeIsRemovedOnceDrained(t *testing.T) {
 	}
 }
 
-// A node that was announced as a non-voter below level 8 must announce itself again when the level rises.
+// A node that was announced as a non-voter below feature level 8 must announce itself again when the level
+// rises.
 func TestNonVoterIsRecordedFromLevel8(t *testing.T) {
 	r := newRigAt(t, placement.ConditionsLevel-1)
 	a := r.announce("a", "disk-a", "run-1")

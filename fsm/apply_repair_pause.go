@@ -20,22 +20,22 @@ func (s *state) beginPause(id placement.NodeID) {
 		if s.now.Sub(s.pause.Since) <= pauseWindow && !c.paused[id] {
 			c.notePaused(id, s.node(id))
 			p := *s.pause
-			p.Nodes = slices.Clip(c.list)
+			p.Nodes = slices.Clip(c.pausedList)
 			s.pause, c.pause = &p, &p
 		}
 		return
 	}
 	if gone := c.recentlyUnreachable(); gone != nil {
 		s.pause = &placement.RepairPause{Since: s.now, Until: s.now.Add(s.config.RepairPauseMax), Nodes: gone}
-		s.touchConfig()
+		s.bumpConfigGen()
 	}
 }
 
 // endPause ends the repair pause if at least half of its nodes are back.
 func (t *tx) endPause() {
-	if t.pause != nil && 2*t.census().away <= len(t.pause.Nodes) {
+	if t.pause != nil && 2*t.census().pausedDown <= len(t.pause.Nodes) {
 		t.pause = nil
-		t.touchConfig()
+		t.bumpConfigGen()
 	}
 }
 
@@ -43,7 +43,7 @@ func (t *tx) endPause() {
 // are at least max(2, 40 %) of the members or include a whole zone of at least two nodes.
 // Otherwise it returns nil. Nodes in maintenance do not count.
 func (c *census) recentlyUnreachable() []placement.NodeID {
-	if c.all.recent < max(2, int(math.Ceil(0.4*float64(c.all.nodes)))) && c.wholeZones == 0 {
+	if c.all.recent < max(2, int(math.Ceil(0.4*float64(c.all.nodes)))) && c.downZones == 0 {
 		return nil
 	}
 	gone := convert(c.recent.Values(), func(n *placement.Node) placement.NodeID { return n.ID })

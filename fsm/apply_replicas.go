@@ -10,7 +10,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// membersMax limits each list in an operation on a chain with acks. It is far above what a chain needs.
+// membersMax limits each list in an operation on a database. It is far above what a chain needs.
 const membersMax = 64
 
 // newOwner returns the vacant ownership with which a chain begins.
@@ -25,17 +25,18 @@ func (s *state) newOwner(c *placement.Chain) *placement.Owner {
 	return o
 }
 
-// sealed returns the replication of a chain after its ownership o has ended.
-func sealed(o *placement.Owner) *placement.Replication {
+// sealedReplication returns a database's replication state after the given primary has ended. Its Seal
+// covers that primary's token, which tells the copies to stop following it.
+func sealedReplication(o *placement.Owner) *placement.Replication {
 	r := *o.Replication
 	r.Seal = max(r.Seal, o.Token)
 	return &r
 }
 
-// timeMoves suspends the moves of a chain with acks while it has lost its primary. Their targets cannot get
-// ready then, so they are neither overdue nor use the budgets that other chains need. c must be writable, but
-// may share its lists.
-func (t *tx) timeMoves(c *placement.Chain) {
+// suspendOrResumeMoves suspends the moves of a database that has lost its primary, and resumes them once it
+// has one. A target cannot become ready without a primary, so a suspended move has no deadline, and does
+// not count against the limits on moves. c must be writable, but may share its slices.
+func (t *tx) suspendOrResumeMoves(c *placement.Chain) {
 	o := t.owners.of(c.ID)
 	suspended := o.Vacant() && len(o.Replication.Members) > 0
 	c.Moves = slices.Clone(c.Moves)
@@ -50,7 +51,8 @@ func (t *tx) timeMoves(c *placement.Chain) {
 	}
 }
 
-// keepAcks gives a new spec of the chain old, which may be nil, the acks that it has.
+// keepAcks copies the existing chain's Acks into its new spec, or returns an error if the spec conflicts
+// with them. old is nil for a new chain.
 func (b *PutChain) keepAcks(spec *placement.Spec, old *placement.Chain) error {
 	if old == nil {
 		return nil
@@ -65,11 +67,11 @@ func (b *PutChain) keepAcks(spec *placement.Spec, old *placement.Chain) error {
 	return nil
 }
 
-// replicated returns the ownership of a chain with acks, or nil and the refusal.
-func (t *tx) replicated(id placement.ChainID) (*placement.Owner, Result) {
+// databaseOwner returns the ownership of a database, or nil and the refusal.
+func (t *tx) databaseOwner(id placement.ChainID) (*placement.Owner, Result) {
 	switch c, o := t.chain(id), t.owners.of(id); {
 	case t.level < placement.ReplicationLevel:
-		return nil, t.tooEarly("acks")
+		return nil, t.needsUpgrade("acks")
 	case c == nil:
 		return nil, unknownChain(id)
 	case c.Spec.Acks == nil:
@@ -81,9 +83,9 @@ func (t *tx) replicated(id placement.ChainID) (*placement.Owner, Result) {
 	}
 }
 
-// grantPrimary ends a failover (docs/internals/rules.md#r2).
+// grantPrimary gives a database a primary, which ends a failover (docs/internals/rules.md#r2).
 func (t *tx) grantPrimary(b *GrantPrimary) Result {
-	old, refusal := t.replicated(b.Chain)
+	old, refusal := t.databaseOwner(b.Chain)
 	if old == nil {
 		return refusal
 	}
@@ -108,7 +110,8 @@ func (t *tx) grantPrimary(b *GrantPrimary) Result {
 	if len(r.Members) != len(old.Replication.Members) {
 		r.Revision = token
 	}
-	// A copy that the last such grant would have set aside may lead first. Only it has what it begins with.
+	// The new primary may have writes that the last lossy grant gave up, if its copy has not been set aside
+	// yet. The other members lack those writes, so this grant counts as lossy too.
 	branch := t.level >= feature.Steady && r.Lossy != nil && r.From != nil && r.Lossy.MayLack(r.From)
 	branch = branch || r.Exceeded(n.ID, r.From) != nil
 	if (b.Keep && t.level >= placement.KeptDataLevel) || branch {
@@ -135,8 +138,9 @@ func (t *tx) grantPrimary(b *GrantPrimary) Result {
 	return Result{Chain: t.chain(b.Chain)}
 }
 
-// skipSealedTokens advances the counter beyond the tokens of seals. A file from another cluster may have a higher
-// one, and a stale copy of that file would then win every failover (docs/internals/rules.md#r12).
+// skipSealedTokens advances the revision counter to the highest fencing token in the copies' positions. A
+// database file from another cluster may have a token above this cluster's, and a stale copy of that file
+// would then win every failover (docs/internals/rules.md#r12).
 func (t *tx) skipSealedTokens(seals []placement.Seal) {
 	for _, s := range seals {
 		if t.level >= feature.Ceilings && s.Position.Token < revisionMax/2 {
@@ -145,7 +149,8 @@ func (t *tx) skipSealedTokens(seals []placement.Seal) {
 	}
 }
 
-// nextCeilings returns the ceilings after the grant b, which has changed old into r.
+// nextCeilings returns a database's ceilings after a grant: the positions at which earlier primaries said
+// that their writes end. old and r are the replication state before and after the grant.
 func nextCeilings(old, r *placement.Replication, b *GrantPrimary, seals []placement.Seal) []placement.Ceiling {
 	if c := old.Exceeded(b.Node, r.From); c != nil && !b.Keep { // another replica may have still more
 		return []placement.Ceiling{{Token: c.Token, At: *r.From, Nodes: c.Nodes}}
@@ -156,14 +161,14 @@ func nextCeilings(old, r *placement.Replication, b *GrantPrimary, seals []placem
 	return old.CeilingsAfter(seals, *r.From)
 }
 
-// mayGrantPrimary checks a grant of the chain whose ownership is o. The holder of the winner does not matter:
-// a copy that is being dropped may be the only one with a write.
+// mayGrantPrimary checks a [GrantPrimary] against the database's owner record. The new primary need not be
+// a ready holder, because a copy that is being dropped may be the only one with a confirmed write.
 func (t *tx) mayGrantPrimary(o *placement.Owner, b *GrantPrimary, seals []placement.Seal) placement.Verdict {
 	members := append(convert(b.Seals, func(s Seal) Member { return Member{s.Node, s.Address} }), Member{b.Node, b.Address})
 	if err := cmp.Or(checkMembers("seals", members[:len(seals)]), checkMembers("node", members[len(seals):])); err != nil {
 		return placement.Refuse(placement.Invalid, "%v", err)
 	}
-	r, v := o.Replication, t.live()
+	r, v := o.Replication, t.liveView()
 	switch n := t.node(b.Node); {
 	case !o.Vacant():
 		return placement.Refuse(placement.StaleDecision, "node %s owns chain %s", o.Node, o.Chain)
@@ -180,7 +185,7 @@ func (t *tx) mayGrantPrimary(o *placement.Owner, b *GrantPrimary, seals []placem
 	return v.MayRunPrimary(o.Chain, b.Node)
 }
 
-// grantDetail describes a grant that has led to r.
+// grantDetail describes a grant for the history. r is the replication state after the grant.
 func grantDetail(r *placement.Replication, seals []placement.Seal, reason string) string {
 	text := "without a position"
 	if r.From != nil {
@@ -201,9 +206,10 @@ func memberList(r *placement.Replication) string {
 	return "members: " + strings.Join(convert(r.Members, func(m placement.Member) string { return string(m.Node) }), ", ")
 }
 
-// changeMembers changes the set S under the present owner (docs/internals/rules.md#r1).
+// changeMembers adds and removes members of a database under its current primary
+// (docs/internals/rules.md#r1).
 func (t *tx) changeMembers(b *ChangeMembers) Result {
-	o, refusal := t.replicated(b.Chain)
+	o, refusal := t.databaseOwner(b.Chain)
 	if o == nil {
 		return refusal
 	}
@@ -236,7 +242,7 @@ func (t *tx) changeMembers(b *ChangeMembers) Result {
 	return Result{Chain: t.chain(b.Chain)}
 }
 
-// withChecked returns g, which may be nil, without those nodes among its unchecked members.
+// withChecked returns the lossy grant with the given nodes removed from its Unchecked list. g may be nil.
 func withChecked(g *placement.LossyGrant, nodes []placement.NodeID) *placement.LossyGrant {
 	checked := func(node placement.NodeID) bool { return contains(nodes, node) }
 	if g == nil || !slices.ContainsFunc(g.Unchecked, checked) {
@@ -297,7 +303,8 @@ func checkMembers(field string, list []Member) error {
 	return nil
 }
 
-// withMember returns a copy of a sorted list in which m is the member on its node.
+// withMember returns a copy of a sorted list with the member added. It replaces any member on the same
+// node.
 func withMember(list []placement.Member, m placement.Member) []placement.Member {
 	i, found := slices.BinarySearchFunc(list, m, func(a, b placement.Member) int { return cmp.Compare(a.Node, b.Node) })
 	if found {

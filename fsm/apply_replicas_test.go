@@ -313,7 +313,7 @@ func TestAcksRefusals(t *testing.T) {
 	}
 }
 
-// Logs of level 11 must replay as they were: nothing is kept of a deleted chain with acks.
+// Logs of level 11 must replay as they were: nothing is kept of a deleted database.
 func TestDeletionIsFinalAtLevel11(t *testing.T) {
 	r := adapterRig(t, placement.ReplicationLevel)
 	r.chain("db", withAcks(3, 1), "a", "b", "c")
@@ -379,7 +379,7 @@ func TestOrphanOfAnAdapterIsNotAdopted(t *testing.T) {
 	r.refuses(placement.IneligibleTarget, r.assign("db", "a"))
 }
 
-// A snapshot with chains with acks must remain readable, and a fork must have them too.
+// A snapshot with databases must remain readable, and a fork must have them too.
 func TestGoldenReplicationSnapshot(t *testing.T) {
 	r := adapterRig(t, placement.ReplicationLevel)
 	r.chain("db", withAcks(3, 1), "a", "b")

@@ -34,10 +34,10 @@ func (t *tx) report(body *Report) Result {
 		n := *old
 		n.NoSpace = b.NoSpace
 		t.putNode(&n)
-		t.retryIfRoomier(old, &n)
+		t.retryIfMoreSpace(old, &n)
 	}
 	var r Result
-	var held []placement.ReportItem // ready copies of an inventory: other items are no copies yet
+	var held []placement.ReportItem // the ready copies, if the report is an inventory
 	for i := range b.Items {
 		if item := &b.Items[i]; b.Inventory && item.Phase == placement.ReportReady {
 			held = append(held, *item)
@@ -46,7 +46,7 @@ func (t *tx) report(body *Report) Result {
 		}
 	}
 	if b.Inventory {
-		r.Copies = t.inventory(b, held)
+		r.Copies = t.applyInventory(b, held)
 	}
 	t.endDrain(b.Node)
 	return r
@@ -58,18 +58,18 @@ func (t *tx) reportItem(b *placement.Report, item *placement.ReportItem) {
 	if item.Phase == placement.ReportDropped {
 		foreign := t.level >= feature.Adoption && (item.Foreign || item.Epoch == 0)
 		if t.dropUnlisted(node, item.Chain, item.Epoch, foreign) {
-			t.changed(Change{Revision: t.nextRevision(), Kind: ChangeNode, ID: string(node)})
-			t.listedAt(node, t.rev)
+			t.noteChange(Change{Revision: t.nextRevision(), Kind: ChangeNode, ID: string(node)})
+			t.setMinInventory(node, t.rev)
 			t.updateForeign(item.Chain)
 		}
 	}
-	old := t.withCopies(item.Chain)
+	old := t.nonPoolChain(item.Chain)
 	if item.Phase == placement.ReportLost {
-		if t.lostVersion(b, item); old != nil && item.SHA256 != old.SHA256() && t.keepsVersions(node) {
+		if t.forgetLostCopy(b, item); old != nil && item.SHA256 != old.SHA256() && t.keepsVersions(node) {
 			return // it may have the epoch of the listed copy, but is another version
 		}
 	}
-	if old == nil || (item.Phase == placement.ReportKept && t.ofEarlierDrop(old, b, item)) {
+	if old == nil || (item.Phase == placement.ReportKept && t.isStaleKeptReport(old, b, item)) {
 		return
 	}
 	h := old.Holder(node)
@@ -88,18 +88,18 @@ func (t *tx) reportItem(b *placement.Report, item *placement.ReportItem) {
 			return
 		}
 	case item.Phase == placement.ReportPulling && h.Phase == placement.Pulling:
-		if t.progress(c, h, item) {
+		if t.recordProgress(c, h, item) {
 			t.setChain(c)
 		}
 		return
 	case item.Phase == placement.ReportReady && h.Phase == placement.Pulling && item.SHA256 == c.SHA256():
-		t.pullEnded(c, h, item.SizeBytes)
-		t.copyReady(c, node, item.SizeBytes)
-	case item.Phase == placement.ReportReady && t.resizes(c, h, item):
+		t.onPullDone(c, h, item.SizeBytes)
+		t.markReady(c, node, item.SizeBytes)
+	case item.Phase == placement.ReportReady && t.hasNewSize(c, h, item):
 		t.resize(c, h, item.SizeBytes)
 		return
 	case item.Phase == placement.ReportFailed && h.Phase == placement.Pulling:
-		t.pullFailed(c, node, item)
+		t.onPullFailed(c, node, item)
 	case item.Phase == placement.ReportDropped && h.Phase == placement.Dropping,
 		item.Phase == placement.ReportLost && h.Phase != placement.Pulling && c.Revision <= b.Revision:
 		t.forgetHolder(c, node, placement.ReasonVictimGone)
@@ -109,17 +109,18 @@ func (t *tx) reportItem(b *placement.Report, item *placement.ReportItem) {
 	t.putChain(c)
 }
 
-// ofEarlierDrop reports whether the report of a kept copy is about an earlier content or successor. The copy has kept
-// its epoch, but its node may have deleted it by now.
-func (t *tx) ofEarlierDrop(c *placement.Chain, b *placement.Report, item *placement.ReportItem) bool {
+// isStaleKeptReport reports whether a node's refusal to drop a copy is outdated, because the chain's
+// content or the copy's successor has changed since. The epoch still matches, but the node may have deleted
+// the copy by now.
+func (t *tx) isStaleKeptReport(c *placement.Chain, b *placement.Report, item *placement.ReportItem) bool {
 	next := c.Holder(item.Successor)
 	replaced := next != nil && b.Revision != 0 && b.Revision < placement.Revision(next.Epoch)
 	written := item.SHA256 != "" && item.SHA256 != c.SHA256()
 	return t.level >= feature.Late && (replaced || written)
 }
 
-// copyReady marks a pulling holder ready and continues its move.
-func (t *tx) copyReady(c *placement.Chain, node placement.NodeID, size int64) {
+// markReady marks a pulling holder ready and continues its move.
+func (t *tx) markReady(c *placement.Chain, node placement.NodeID, size int64) {
 	h := c.Holder(node)
 	t.confirm(c, h, size)
 	h.Phase, h.Since = placement.Ready, t.now
@@ -128,12 +129,12 @@ func (t *tx) copyReady(c *placement.Chain, node placement.NodeID, size int64) {
 	}
 	c.Failures, c.Quarantine = 0, nil
 	c.Backoffs = withoutBackoff(c.Backoffs, node)
-	if !t.adopting(c, node) && !t.hasNoTask(c, node) {
-		t.pullSucceeded(node)
+	if !t.isAdopting(c, node) && !t.hasNoTask(c, node) {
+		t.clearFailedPulls(node)
 	}
 	t.forgetSuperseded(c, node)
 	if m := moveTo(c, node, h.Epoch); m != nil {
-		t.targetReady(c, m)
+		t.onTargetReady(c, m)
 	}
 }
 
@@ -158,12 +159,12 @@ func (t *tx) keepCopy(c *placement.Chain, h *placement.Holder, successor placeme
 		return false
 	}
 	next := c.Holder(successor)
-	if v := t.live(); next == nil && (v.LiveCount(c) > 0 || c.BackedOff(h.Node, t.now)) {
+	if v := t.liveView(); next == nil && (v.LiveCount(c) > 0 || c.BackedOff(h.Node, t.now)) {
 		return false // there is another successor by now, or this copy is itself damaged
 	}
 	node := h.Node
 	h.Phase, h.Since, h.Lost, h.Unconfirmed = placement.Ready, t.now, false, false
-	closeDropping(c, node)
+	closeDroppingMove(c, node)
 	if next != nil && next.Phase != placement.Dropping {
 		t.dropWrong(c, successor, node)
 	}
@@ -174,9 +175,9 @@ func (t *tx) keepCopy(c *placement.Chain, h *placement.Holder, successor placeme
 // not prove its bytes. That one is dropped instead.
 func (t *tx) keepUnlisted(old *placement.Chain, node placement.NodeID, item *placement.ReportItem) {
 	next := old.Holder(item.Successor)
-	v := t.live()
+	v := t.liveView()
 	for _, s := range t.unlisted.on(node, old.ID) {
-		if s.Epoch != item.Epoch || s.Verdict != CopyDiscard || !s.ofCluster() || s.SHA256 != old.SHA256() ||
+		if s.Epoch != item.Epoch || s.Verdict != CopyDiscard || !s.madeByCluster() || s.SHA256 != old.SHA256() ||
 			next == nil || !v.Live(old, next) || v.LiveCount(old) > 1 {
 			continue
 		}
@@ -189,14 +190,15 @@ func (t *tx) keepUnlisted(old *placement.Chain, node placement.NodeID, item *pla
 	}
 }
 
-// dropWrong drops a copy whose bytes differ from those of the copy on node right.
+// dropWrong drops a copy whose bytes differ from a good copy's. wrong and right are the nodes of the two
+// copies.
 func (t *tx) dropWrong(c *placement.Chain, wrong, right placement.NodeID) {
 	text := fmt.Sprintf("its copy is not the content that node %s has", right)
-	t.record(c, placement.Decision{
+	t.recordDecision(c, placement.Decision{
 		Kind: placement.KindDrop, Cause: placement.CauseRepair, Chain: c.ID, ChainRevision: c.Revision, From: wrong,
 		ScoreFrom: placement.NoScore, ScoreTo: placement.NoScore, Reason: placement.Reason{Name: placement.ReasonWrongBytes, Detail: text},
 	}, placement.Accepted)
-	t.failedTarget(c, wrong, text, false)
+	t.noteTargetFailure(c, wrong, text, false)
 	t.beginDrop(c, wrong)
 }
 
@@ -210,21 +212,23 @@ func withoutBackoff(list []placement.Backoff, node placement.NodeID) []placement
 	return rest
 }
 
-// pullFailed removes a failed target and backs off from it. After several failures in a
+// onPullFailed removes a failed target and backs off from it. After several failures in a
 // row, the chain is quarantined.
-func (t *tx) pullFailed(c *placement.Chain, node placement.NodeID, item *placement.ReportItem) {
-	text := clip(item.Error)
+func (t *tx) onPullFailed(c *placement.Chain, node placement.NodeID, item *placement.ReportItem) {
+	text := truncate(item.Error)
 	epoch := c.Holder(node).Epoch
 	c.AwaitsContent = false // the node looked for the bytes elsewhere, so no client is about to send them
-	t.failedTarget(c, node, text, t.lackedSpace(text, item.NoSpace))
+	t.noteTargetFailure(c, node, text, t.lackedSpace(text, item.NoSpace))
 	if m := moveTo(c, node, epoch); m != nil {
-		t.callOff(c, m, placement.ReasonTargetFailed, text)
+		t.cancelOpenMove(c, m, placement.ReasonTargetFailed, text)
 	} else {
 		removeHolder(c, node)
 	}
 }
 
-func (t *tx) failedTarget(c *placement.Chain, node placement.NodeID, text string, full bool) {
+// noteTargetFailure makes the chain back off from a target that has failed. Unless the target's disk was
+// full, the failure also counts towards a quarantine of the node and of the chain.
+func (t *tx) noteTargetFailure(c *placement.Chain, node placement.NodeID, text string, full bool) {
 	failures := 1
 	for _, b := range c.Backoffs {
 		if b.Node == node {
@@ -243,7 +247,7 @@ func (t *tx) failedTarget(c *placement.Chain, node placement.NodeID, text string
 	if full {
 		return
 	}
-	t.pullFailedOn(node, c.ID)
+	t.noteFailedPull(node, c.ID)
 	c.Failures++
 	if over := int(c.Failures) - t.config.QuarantineAfter; over >= 0 {
 		since := t.now
@@ -260,9 +264,9 @@ func (t *tx) failedTarget(c *placement.Chain, node placement.NodeID, text string
 // success, before the node is quarantined.
 const failedPullsMax = 3
 
-// pullFailedOn records that a pull of a chain failed on a node. A node on which the pulls
+// noteFailedPull records that a pull of a chain failed on a node. A node on which the pulls
 // of several chains fail is quarantined.
-func (t *tx) pullFailedOn(id placement.NodeID, chain placement.ChainID) {
+func (t *tx) noteFailedPull(id placement.NodeID, chain placement.ChainID) {
 	old := t.node(id)
 	if t.level < feature.FailedPulls || old == nil || old.NoSpace || old.Eligibility != placement.Eligible ||
 		slices.Contains(old.FailedPulls, chain) {
@@ -279,7 +283,7 @@ func (t *tx) pullFailedOn(id placement.NodeID, chain placement.ChainID) {
 	t.putNode(&n)
 }
 
-func (t *tx) pullSucceeded(id placement.NodeID) {
+func (t *tx) clearFailedPulls(id placement.NodeID) {
 	if old := t.node(id); old != nil && old.FailedPulls != nil {
 		n := *old
 		n.FailedPulls = nil

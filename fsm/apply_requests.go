@@ -25,9 +25,9 @@ type request struct {
 	size    int64
 }
 
-// repeat returns the answer to a repeated request: the first answer, or a refusal if the
+// replay returns the answer to a repeated request: the first answer, or a refusal if the
 // key was used for another request.
-func (r *request) repeat(req Request) Result {
+func (r *request) replay(req Request) Result {
 	if !bytes.Equal(r.hash, req.Hash) {
 		return refuse(placement.IdempotencyMismatch, "idempotency key %.40q was used for another request; choose a new one", req.Key)
 	}
@@ -52,15 +52,15 @@ func (t *tx) remember(req Request, result Result) {
 func (s *state) setRequest(r *request, answerBytes int) {
 	r.size = int64(answerBytes + len(r.key) + len(r.hash))
 	s.requests.Set(r.key, r)
-	s.expiries.Set(expiryKey(r.expires, r.key), r.key)
+	s.requestExpiries.Set(expiryKey(r.expires, r.key), r.key)
 	s.reqBytes += r.size
 }
 
 // encodedSize returns the size of an answer in the snapshot, in bytes.
 func encodedSize(r resultRecord) int {
-	data, err := modes.enc.Marshal(r)
+	data, err := cborModes.enc.Marshal(r)
 	if err != nil {
-		return AnswerMax // cannot happen: all fields are plain
+		return AnswerMax // cannot happen: these field types always encode
 	}
 	return len(data)
 }
@@ -71,7 +71,7 @@ func expiryKey(at placement.Time, key string) string { return fmt.Sprintf("%020d
 // expireRequests removes expired answers.
 func (s *state) expireRequests() {
 	for {
-		at, key, ok := s.expiries.Min()
+		at, key, ok := s.requestExpiries.Min()
 		if !ok {
 			return
 		}
@@ -79,7 +79,7 @@ func (s *state) expireRequests() {
 		if r.expires > s.now {
 			return
 		}
-		s.expiries.Delete(at)
+		s.requestExpiries.Delete(at)
 		s.requests.Delete(key)
 		s.reqBytes -= r.size
 	}

@@ -8,20 +8,21 @@ import (
 // RestoreChainLevel is the feature level that [RestoreChain] needs.
 const RestoreChainLevel = feature.RestoreChain
 
-// RestoreChain is a [PutChain] that is a step of restoring one chain from a backup. The chain has no
-// owner while its content is replaced, and gets it back even above the quota (docs/internals/rules.md#s34).
+// RestoreChain is a [PutChain] that is a step of restoring one chain from a backup. A restore turns
+// Spec.Owned off while it replaces the content. RestoreChain may turn it on again even if the state is
+// above its quota (docs/internals/rules.md#s34).
 type RestoreChain PutChain
 
 func (*RestoreChain) kind() opKind { return opRestoreChain }
 
 func (t *tx) restoreChain(b *RestoreChain) Result {
 	if t.level < RestoreChainLevel {
-		return t.tooEarly("restore")
+		return t.needsUpgrade("restore")
 	}
 	return t.putSpec((*PutChain)(b))
 }
 
-// restoresChain reports whether the present operation is a [RestoreChain]. That gives the chain a new
+// restoresChain reports whether the current operation is a [RestoreChain]. That gives the chain a new
 // generation even if its spec stays, so that the audit shows the end of a restore.
 func (t *tx) restoresChain() bool {
 	_, restores := t.op.Body.(*RestoreChain)
@@ -47,8 +48,8 @@ func (v *View) RoomToRestore(id placement.ChainID, spec *placement.Spec) placeme
 		meanwhile.Owned = meanwhile.Pool != ""
 		freed := memoryOfChain(id, old.Spec) - memoryOfChain(id, &meanwhile)
 		free += freed
-		if z.KeptBytes+keptByRestore > z.QuotaBytes/keptShare {
-			free -= keptByRestore
+		if z.KeptBytes+replacedMemoryMax > z.QuotaBytes/keptShare {
+			free -= replacedMemoryMax
 		}
 		if v.FeatureLevel >= RestoreChainLevel {
 			more = growthByRestore(id, &meanwhile, spec)
@@ -62,5 +63,5 @@ func (v *View) RoomToRestore(id placement.ChainID, spec *placement.Spec) placeme
 	return placement.Verdict{}
 }
 
-// keptByRestore is an upper bound for the memory of the replaced version, with its actor and reason.
-const keptByRestore = versionMemory + placement.DesiredMax*copyMemory + 2048
+// replacedMemoryMax is an upper bound for the memory of the replaced version, with its actor and reason.
+const replacedMemoryMax = versionMemory + placement.DesiredMax*copyMemory + 2048

@@ -17,22 +17,24 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// PutScores replaces the table of a source (docs/concepts/scorers.md#push-scores). Level 13.
+// PutScores replaces the table of scores that a source has pushed (docs/concepts/scorers.md#push-scores).
+// Added in feature level 13.
 type PutScores struct {
 	Source string        `cbor:"1,keyasint"`
 	TTL    time.Duration `cbor:"2,keyasint"`
 	Rows   rowsRecord    `cbor:"3,keyasint"`
 }
 
-// RenewScores is a small [PutScores] for an unchanged table. It is refused with [placement.StaleGeneration]
-// unless the source still has these rows. Level 13.
+// RenewScores extends the life of an unchanged score table without sending its rows again. It is refused
+// with [placement.StaleGeneration] unless the source's rows still have the given hash. Added in feature
+// level 13.
 type RenewScores struct {
 	Source string        `cbor:"1,keyasint"`
 	TTL    time.Duration `cbor:"2,keyasint"`
 	SHA256 []byte        `cbor:"3,keyasint"` // of the rows
 }
 
-// ClearScores deletes the table of a source, if it has one. Level 13.
+// ClearScores deletes the table of a source, if it has one. Added in feature level 13.
 type ClearScores struct {
 	Source string `cbor:"1,keyasint"`
 }
@@ -70,7 +72,7 @@ func (t *tx) putScores(b *PutScores) Result {
 		return refuse(placement.QuotaExceeded, "%s", size.refusal("this table of scores"))
 	}
 	if t.level >= feature.Paced {
-		v := t.live()
+		v := t.liveView()
 		table.Lost = relief.Lost(&v, old, rows)
 		if t.op.Request.Key != "" {
 			table.Actor = t.op.Actor
@@ -127,14 +129,14 @@ func (t *tx) checkPush(source string, ttl time.Duration) Result {
 	return Result{}
 }
 
-// noteScoresAct records that a client has added or removed a source, or has changed the table of another actor.
-// The other pushes are not recorded, because a pusher would soon replace all other acts.
+// noteScoresAct adds to the audit log that a client has added or removed a source, or has changed another
+// actor's table. Routine pushes are not recorded, because they would soon crowd out all other records.
 func (t *tx) noteScoresAct(name string, before, after *placement.ScoreTable) {
 	if t.op.Request.Key == "" {
 		return
 	}
 	describe := func(table *placement.ScoreTable) string {
-		var all fields
+		var all jsonObject
 		if table != nil {
 			all.add("source", jsonText(table.Source))
 			all.add("rows", strconv.Itoa(len(table.Rows)))
@@ -179,7 +181,8 @@ func (s *state) delayScores(d time.Duration) {
 	}
 }
 
-// rowsRecord has the rows of a table. It has each name once, so that a large table fits one entry.
+// rowsRecord encodes the rows of a score table. It stores each name once, so that a large table fits one
+// log entry.
 type rowsRecord struct {
 	Names []string    `cbor:"1,keyasint,omitempty"` // in the order of their first use
 	Cells [][4]uint32 `cbor:"2,keyasint,omitempty"` // chain, node and zone as indexes of Names; then the score
@@ -228,8 +231,8 @@ func (r rowsRecord) rows() ([]placement.ScoreRow, error) {
 
 func (r rowsRecord) hash() []byte {
 	sum := sha256.New()
-	if err := modes.enc.NewEncoder(sum).Encode(r); err != nil {
-		panic(err) // all fields are plain
+	if err := cborModes.enc.NewEncoder(sum).Encode(r); err != nil {
+		panic(err) // these field types always encode
 	}
 	return sum.Sum(nil)
 }
@@ -241,7 +244,7 @@ type scoresRecord struct {
 	Expires placement.Time `cbor:"3,keyasint"`
 	Rows    rowsRecord     `cbor:"4,keyasint"`
 
-	Actor     string           `cbor:"5,keyasint,omitempty"` // this and the following: level 14
+	Actor     string           `cbor:"5,keyasint,omitempty"` // from here on: feature level 14
 	Lost      rowsRecord       `cbor:"6,keyasint,omitzero"`
 	LostUntil []placement.Time `cbor:"7,keyasint,omitempty"` // for each row of Lost
 }

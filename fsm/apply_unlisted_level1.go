@@ -15,7 +15,7 @@ func (t *tx) answerUnlistedLevel1(b *placement.Report, held []placement.ReportIt
 	before := t.unlistedIn(b)
 	purged := make(map[placement.Discard]bool, len(before)) // copies that an operator purged stay purged
 	for _, s := range before {
-		purged[copyOf(s)] = s.Verdict == CopyDiscard
+		purged[discardKey(s)] = s.Verdict == CopyDiscard
 		t.unlisted.delete(s)
 	}
 	var answers []CopyAnswer
@@ -32,7 +32,7 @@ func (t *tx) answerUnlistedLevel1(b *placement.Report, held []placement.ReportIt
 			continue
 		}
 		s := UnlistedCopy{Node: b.Node, Chain: item.Chain, Epoch: item.Epoch, SHA256: item.SHA256, SizeBytes: item.SizeBytes, Verdict: verdict}
-		if verdict == CopyOrphan && purged[copyOf(s)] {
+		if verdict == CopyOrphan && purged[discardKey(s)] {
 			s.Verdict = CopyDiscard
 		}
 		for _, other := range t.unlisted.on(s.Node, s.Chain) {
@@ -43,12 +43,12 @@ func (t *tx) answerUnlistedLevel1(b *placement.Report, held []placement.ReportIt
 		t.unlisted.set(s)
 	}
 	if !slices.Equal(before, t.unlistedIn(b)) {
-		t.changed(Change{Revision: t.nextRevision(), Kind: ChangeNode, ID: string(b.Node)})
+		t.noteChange(Change{Revision: t.nextRevision(), Kind: ChangeNode, ID: string(b.Node)})
 	}
 	return answers
 }
 
-func copyOf(s UnlistedCopy) placement.Discard {
+func discardKey(s UnlistedCopy) placement.Discard {
 	return placement.Discard{Chain: s.Chain, Epoch: s.Epoch}
 }
 
@@ -66,7 +66,7 @@ func (t *tx) judge(c *placement.Chain, node placement.NodeID, item *placement.Re
 	case c == nil:
 		return CopyOrphan
 	}
-	v := t.live()
+	v := t.liveView()
 	switch live := v.LiveCount(c); {
 	case live >= c.Spec.Desired:
 		return CopyDiscard

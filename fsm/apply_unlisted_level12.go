@@ -6,10 +6,10 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// Feature level 12 doubts a copy only in certain cases, instead of by default. Its log entries must still be
-// applied as they were.
+// From feature level 13 on, a copy of unknown history is doubted by default. Level 12 doubted it only in
+// certain cases. This file keeps those rules, so that old log entries replay with the same result.
 
-// isDoubtedLevel12 is isDoubted below level 13. It is false for the built-in store.
+// isDoubtedLevel12 is isDoubted below feature level 13. It is false for the built-in store.
 func (t *tx) isDoubtedLevel12(s UnlistedCopy, c *placement.Chain, n *placement.Node, was bool) bool {
 	restored := t.past.Restored
 	tomb, deleted := t.tombstones.Get(s.Chain)
@@ -24,38 +24,38 @@ func (t *tx) isDoubtedLevel12(s UnlistedCopy, c *placement.Chain, n *placement.N
 	return was || c == nil || !c.EverReady || t.mayBeForgotten(n, c) || t.onlyInStores(c)
 }
 
-// onlyInStores reports whether c has copies, and none of them in a runner.
+// onlyInStores reports whether the chain has holders, and all of them use the built-in store.
 func (t *tx) onlyInStores(c *placement.Chain) bool {
 	inRunner := func(h placement.Holder) bool { return !t.node(h.Node).EmptyReady() }
 	return len(c.Holders) > 0 && !slices.ContainsFunc(c.Holders, inRunner)
 }
 
-// mayBeForgotten reports whether a node that has not listed its copies since the last restore may have one under
-// the id of c that the state knows nothing of.
+// mayBeForgotten reports whether a node may have a copy with the chain's id that the state does not know.
+// The node must not have sent an inventory since the last restore.
 func (t *tx) mayBeForgotten(n *placement.Node, c *placement.Chain) bool {
 	return n.Surveyed < t.past.Lost || placement.Revision(c.Generation) > t.past.Restored
 }
 
-// isPassedOverLevel12 is isPassedOver below level 13.
-func (t *tx) isPassedOverLevel12(
-	p *past, c *placement.Chain, n *placement.Node, item *placement.ReportItem, all []placement.ReportItem,
+// mustKeepAsVersionLevel12 is mustKeepAsVersion below feature level 13.
+func (t *tx) mustKeepAsVersionLevel12(
+	p *chainPast, c *placement.Chain, n *placement.Node, item *placement.ReportItem, all []placement.ReportItem,
 ) bool {
 	first := n.Surveyed < t.past.Restored && placement.Revision(item.Epoch) < t.past.Restored
 	switch {
 	case t.level < placement.KeptDataLevel || isOverwritten(item, all):
 		return false
-	case UnlistedCopy{Chain: p.chain, Epoch: item.Epoch}.deletedWith(t.tombstones):
+	case UnlistedCopy{Chain: p.chain, Epoch: item.Epoch}.isDeleted(t.tombstones):
 		return p.lastDeleted() >= 0 && (first || p.inGap(n, VersionCopy{n.ID, item.Epoch, orderOf(item)}))
 	case !first || c == nil || !c.EverReady || item.SHA256 == c.SHA256():
 		return false
 	}
 	h := c.Holder(n.ID)
-	lags := h != nil && h.Epoch == item.Epoch && c.Content != nil && orderOf(item) < committed(c.Content.Version)
+	lags := h != nil && h.Epoch == item.Epoch && c.Content != nil && orderOf(item) < orderOfVersion(c.Content.Version)
 	return !lags && t.mayBeForgotten(n, c)
 }
 
-// isOverwritten reports whether two later writes have followed a copy under its epoch. One is no proof, because
-// its commit may have failed.
+// isOverwritten reports whether the node has two later versions with the same epoch as the item. A single
+// later version proves nothing, because its commit may have failed.
 func isOverwritten(item *placement.ReportItem, all []placement.ReportItem) bool {
 	var later placement.Revision
 	for i := range all {

@@ -8,9 +8,10 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// An owner may write into the copy that its node's runner has, and send the last writes to the other copies when
-// it yields. Without a hash, only a clean release shows that it has. Any other end marks the copy as unsaved. When
-// such a copy leaves its chain, it stays on its disk for Config.DeleteGrace (docs/internals/rules.md#s38).
+// An owner may write into its runner's local copy, and send the last writes to the other copies only when
+// it gives the chain back. Such copies have no hash, so only a clean release shows that the writes were
+// sent. If the ownership ends in any other way, the copy is marked as unsaved. When an unsaved copy is
+// dropped from its chain, it stays on disk for Config.DeleteGrace (docs/internals/rules.md#s38).
 
 // Ending says how the service ended its work for a chain. It is empty if the service never began.
 type Ending string
@@ -21,7 +22,7 @@ const (
 	EndingStopped Ending = "stopped" // its node was stopping, and the service finished in time
 	EndingAborted Ending = "aborted" // it was asked to yield, and failed or ran out of time
 	// EndingInterrupted says that the service ended unasked, or answered Yield in time by cancelling its work.
-	// Below level 15, it counts as EndingAborted.
+	// Below feature level 15, it counts as EndingAborted.
 	EndingInterrupted Ending = "interrupted"
 )
 
@@ -44,12 +45,13 @@ func (t *tx) endingWithoutRelease(o *placement.Owner) Ending {
 	return EndingInterrupted
 }
 
-// mayChangeInPlace reports whether nothing can show that another copy of c has all that the one on node has.
+// mayChangeInPlace reports whether the node's copy may have writes that the state cannot detect: a runner
+// manages it, and the chain has neither a hash nor a database's positions.
 func (t *tx) mayChangeInPlace(c *placement.Chain, node placement.NodeID) bool {
 	return t.level >= feature.Unsaved && c.SHA256() == "" && c.Spec.Acks == nil && t.node(node).HasRunner()
 }
 
-// noteEnding updates the mark on the copy of an owner that has just lost its chain.
+// noteEnding updates Holder.Unsaved and Holder.Interrupted for an owner that has just lost its chain.
 func (t *tx) noteEnding(o *placement.Owner, ending Ending) {
 	old := t.chain(o.Chain)
 	if old == nil || o.Yielding == placement.YieldDeleted || old.Holder(o.Node) == nil {
@@ -60,7 +62,7 @@ func (t *tx) noteEnding(o *placement.Owner, ending Ending) {
 	}
 	c := old.Clone()
 	h := c.Holder(o.Node)
-	// A later crash does not make the writes of a failed hand-over worth less.
+	// A copy that is unsaved because a hand-over failed keeps that stronger protection after a later crash.
 	failed := ending == EndingAborted || (h.Unsaved && !h.Interrupted)
 	switch ending {
 	case "":
@@ -80,8 +82,9 @@ func (t *tx) noteEnding(o *placement.Owner, ending Ending) {
 	}
 }
 
-// spareUnsaved keeps the unsaved copies that c, a writable clone, is about to drop. It removes their holders, which
-// ends their moves, and returns their nodes. The copy of the owner waits, because that may yet save.
+// spareUnsaved keeps the unsaved copies that a chain is about to drop. It removes their holders, which ends
+// their moves, and returns their nodes. It skips the current owner's copy, because the owner may still save
+// its writes. c must be a writable clone.
 func (t *tx) spareUnsaved(c *placement.Chain) (nodes []placement.NodeID) {
 	for i := range c.Holders {
 		h := &c.Holders[i]
@@ -100,7 +103,8 @@ func (t *tx) isOwner(c *placement.Chain, node placement.NodeID) bool {
 	return !o.Vacant() && o.Node == node && o.Yielding != placement.YieldDeleted
 }
 
-// keepUnsaved lists the copy h as an orphan that expires, and reports whether it has. The caller removes h from c.
+// keepUnsaved records a holder's copy as an orphan that expires, and reports whether it did. The caller
+// removes the holder from the chain.
 func (t *tx) keepUnsaved(c *placement.Chain, h *placement.Holder) bool {
 	if !t.mayChangeInPlace(c, h.Node) || t.config.DeleteGrace == 0 {
 		return false
@@ -109,12 +113,13 @@ func (t *tx) keepUnsaved(c *placement.Chain, h *placement.Holder) bool {
 		Node: h.Node, Chain: c.ID, Epoch: h.Epoch, SizeBytes: h.SizeBytes,
 		Verdict: CopyWait, Doubted: true, Expires: t.now.Add(t.config.DeleteGrace), Interrupted: h.Interrupted,
 	})
-	t.changed(Change{Revision: t.nextRevision(), Kind: ChangeNode, ID: string(h.Node)})
+	t.noteChange(Change{Revision: t.nextRevision(), Kind: ChangeNode, ID: string(h.Node)})
 	t.setForeign(c)
 	return true
 }
 
-// reviewUnsaved returns what must become of a kept unsaved copy at a time.
+// reviewUnsaved returns the record of a kept unsaved copy, updated for the given time. The copy may have
+// expired, or its node may be needed for a new copy.
 func reviewUnsaved(v *placement.View, x UnlistedCopy, now placement.Time) UnlistedCopy {
 	c := v.Chain(x.Chain)
 	if c == nil { // a restore has forgotten the chain, so only an operator can decide
@@ -127,15 +132,16 @@ func reviewUnsaved(v *placement.View, x UnlistedCopy, now placement.Time) Unlist
 	switch {
 	case erasure.Allowed(erasure.Facts{Guarded: v.RestoreGuard != nil, Kept: needed, Released: now >= x.Expires}):
 		x.Verdict = CopyDiscard
-	case x.Interrupted: // the scheduler decides when it gives way
+	case x.Interrupted: // the scheduler decides when a new copy replaces it
 	case h == nil: // otherwise its node is getting the new copy already
 		x.GivesWay = !needed && lacksTarget(v, c, x.Node)
 	}
 	return x
 }
 
-// lacksTarget reports whether c needs a new copy, which no node but last may take. A drain or a constraint needs one
-// to end. A repair needs one only if a single live copy is left: until then, the kept writes are the scarcer data.
+// lacksTarget reports whether the chain needs a new copy, and no node other than the given one may take it.
+// A drain or a violated constraint always needs the new copy. A repair needs it only when at most one live
+// copy is left; until then, the unsaved writes on the node matter more.
 func lacksTarget(v *placement.View, c *placement.Chain, last placement.NodeID) bool {
 	leaves := slices.IndexFunc(c.Holders, func(h placement.Holder) bool { return !mayStay(v, c, h.Node) })
 	var from placement.NodeID
@@ -158,13 +164,13 @@ func lacksTarget(v *placement.View, c *placement.Chain, last placement.NodeID) b
 // sweepUnsaved applies [reviewUnsaved] to all kept unsaved copies.
 func (s *state) sweepUnsaved() {
 	for _, old := range mapOf(s.unlisted.expiring).Values() {
-		x := reviewUnsaved(new(s.live()), old, s.now)
+		x := reviewUnsaved(new(s.liveView()), old, s.now)
 		if x == old {
 			continue
 		}
 		s.unlisted.set(x)
-		s.changed(Change{Revision: s.nextRevision(), Kind: ChangeNode, ID: string(x.Node)})
-		if c := s.withCopies(x.Chain); c != nil {
+		s.noteChange(Change{Revision: s.nextRevision(), Kind: ChangeNode, ID: string(x.Node)})
+		if c := s.nonPoolChain(x.Chain); c != nil {
 			c = c.Clone()
 			s.setForeign(c)
 			s.putChain(c)
@@ -172,8 +178,8 @@ func (s *state) sweepUnsaved() {
 	}
 }
 
-// unsavedDue reports whether a log entry at that time would change a kept unsaved copy.
-func (v *View) unsavedDue(now placement.Time) bool {
+// isUnsavedDue reports whether a log entry at that time would change a kept unsaved copy.
+func (v *View) isUnsavedDue(now placement.Time) bool {
 	for _, x := range mapOf(v.unlisted.expiring).Scan {
 		if reviewUnsaved(&v.View, x, now) != x {
 			return true
@@ -182,13 +188,13 @@ func (v *View) unsavedDue(now placement.Time) bool {
 	return false
 }
 
-// discardUnsaved gives up the kept unsaved copies of a chain that is deleted. Runners keep none of its copies
-// (docs/internals/rules.md#s29), and a new chain with its id must not adopt these.
+// discardUnsaved discards the kept unsaved copies of a chain that is deleted. Runners keep no copies of a
+// deleted chain (docs/internals/rules.md#s29), and a new chain with the same id must not adopt them.
 func (t *tx) discardUnsaved(id placement.ChainID) {
 	for _, x := range t.unlisted.of(id) {
-		if x.expiring() {
+		if x.isExpiring() {
 			t.discard(x)
-			t.changed(Change{Revision: t.nextRevision(), Kind: ChangeNode, ID: string(x.Node)})
+			t.noteChange(Change{Revision: t.nextRevision(), Kind: ChangeNode, ID: string(x.Node)})
 		}
 	}
 }

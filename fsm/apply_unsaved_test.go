@@ -190,8 +190,8 @@ func TestS38UnsavedCopyOutweighsAThirdCopy(t *testing.T) {
 	}
 }
 
-// From level 15, the node of a kept copy may get a new one unless a hand-over has failed. That outlasts snapshots and
-// inventories.
+// From feature level 15, the node of a kept copy may get a new one unless a hand-over has failed. That
+// outlasts snapshots and inventories.
 func TestS38InterruptedCopy(t *testing.T) {
 	crash := func(r *rig) { r.do(&ExpireLease{r.m.View().Owner("x").Incarnation}) }
 	crashAfter := func(cause placement.YieldCause) func(*rig) {

@@ -7,32 +7,32 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// A content that was deleted or replaced on purpose stays on its disks for Config.DeleteGrace,
-// so that the step can be undone (docs/internals/rules.md#s29). Only the built-in store keeps contents;
-// apply_versions_replicas.go has the versions of chains with acks.
+// A content that was deleted or replaced on purpose stays on its disks for Config.DeleteGrace, so that the
+// step can be undone (docs/internals/rules.md#s29). Only the built-in store keeps contents;
+// apply_versions_replicas.go has the versions of databases.
 
-// UndeleteChain brings back a deleted chain with its spec and content. Level 6.
+// UndeleteChain brings back a deleted chain with its spec and content. Added in feature level 6.
 type UndeleteChain struct {
 	Chain placement.ChainID `cbor:"1,keyasint"`
 }
 
-// RevertChain makes one of [View.Versions] the current content of a chain, and keeps the
-// replaced one. The chain's owner must yield, and may no longer write. Level 6.
+// RevertChain makes one of [View.Versions] the current content of a chain, and keeps the replaced one. The
+// chain's owner must yield, and may no longer write. Added in feature level 6.
 type RevertChain struct {
 	Chain  placement.ChainID `cbor:"1,keyasint"`
 	SHA256 string            `cbor:"2,keyasint"`
 }
 
-// PurgeVersions erases the kept versions of a chain, which may be deleted. Level 6.
+// PurgeVersions erases the kept versions of a chain, which may be deleted. Added in feature level 6.
 type PurgeVersions struct {
 	Chain placement.ChainID `cbor:"1,keyasint"`
 }
 
-// PurgeChain is a [DeleteChain] that cannot be undone. It also erases the kept versions of the
-// chain, which may be deleted already. Level 6.
+// PurgeChain is a [DeleteChain] that cannot be undone. It also erases the kept versions of the chain, which
+// may be deleted already. Added in feature level 6.
 type PurgeChain DeleteChain
 
-// ReplaceContent is a [CommitContent] that keeps the replaced content. Level 6.
+// ReplaceContent is a [CommitContent] that keeps the replaced content. Added in feature level 6.
 type ReplaceContent CommitContent
 
 func (*PurgeChain) kind() opKind     { return opPurgeChain }
@@ -55,19 +55,19 @@ func (s *state) contentAsVersion(c *placement.Chain, why VersionState) Version {
 	}
 	steady := s.level >= feature.Steady
 	inRunner := func(h placement.Holder) bool { return !s.keepsVersions(h.Node) }
-	if steady && !slices.ContainsFunc(c.Holders, inRunner) { // a store may yet list it
+	if steady && !slices.ContainsFunc(c.Holders, inRunner) { // a built-in store may still report a copy
 		v.SHA256 = c.Content.SHA256
 		v.SizeBytes = c.Content.Size
 	}
 	add := func(node placement.NodeID, epoch placement.Epoch) {
-		if s.keepsVersions(node) && v.on(node) < 0 {
+		if s.keepsVersions(node) && v.indexOn(node) < 0 {
 			v.SHA256, v.SizeBytes = c.Content.SHA256, c.Content.Size
-			v.Copies = append(v.Copies, VersionCopy{node, epoch, committed(c.Content.Version)})
+			v.Copies = append(v.Copies, VersionCopy{node, epoch, orderOfVersion(c.Content.Version)})
 		}
 	}
 	for _, h := range c.Holders {
-		// A node that went away before it had adopted its copy still has that under the unlisted epoch.
-		adopts := s.level >= placement.KeptDataLevel && s.unlisted.adopted(h.Node, c.ID)
+		// A node that has not finished adopting its copy still stores it under the old, unlisted epoch.
+		adopts := s.level >= placement.KeptDataLevel && s.unlisted.isAdopting(h.Node, c.ID)
 		if h.Phase != placement.Pulling && h.SHA256 == c.SHA256() && !adopts {
 			add(h.Node, h.Epoch)
 		}
@@ -77,11 +77,11 @@ func (s *state) contentAsVersion(c *placement.Chain, why VersionState) Version {
 			add(x.Node, x.Epoch)
 		}
 	}
-	// Without a known copy, the holders that pull can only be copying bytes of their own.
+	// If no copy is known, a pulling holder has no source but its own disk, so it may have the content.
 	unknown := len(v.Copies) == 0 && why == VersionDeleted
-	for _, h := range c.Holders { // it may have taken over a copy, and not have said so yet
+	for _, h := range c.Holders { // a holder may have adopted a copy without reporting it yet
 		pulls := unknown && h.Phase == placement.Pulling
-		if s.level >= placement.KeptDataLevel && (pulls || s.unlisted.adopted(h.Node, c.ID)) {
+		if s.level >= placement.KeptDataLevel && (pulls || s.unlisted.isAdopting(h.Node, c.ID)) {
 			add(h.Node, h.Epoch)
 		}
 	}
@@ -89,42 +89,44 @@ func (s *state) contentAsVersion(c *placement.Chain, why VersionState) Version {
 }
 
 // keepContent keeps the current content of c, which is about to be deleted or replaced.
-func (t *tx) keepContent(p *past, c *placement.Chain, why VersionState) Version {
+func (t *tx) keepContent(p *chainPast, c *placement.Chain, why VersionState) Version {
 	v := t.contentAsVersion(c, why)
 	v.Wall, v.Actor, v.Reason = t.batch.Wall, t.op.Actor, t.op.Reason
 	if why == VersionDeleted {
 		v.Spec = c.Spec
 	}
 	if why == VersionDeleted || v.SHA256 != "" {
-		t.keep(p, v)
+		t.keepVersion(p, v)
 	}
 	return v
 }
 
-// keep adds a version to p. It replaces one with the same hash.
-func (s *state) keep(p *past, v Version) {
+// keepVersion adds a version to a chain's kept versions. It replaces any version with the same hash, and
+// takes over that version's copies.
+func (s *state) keepVersion(p *chainPast, v Version) {
 	if i := p.index(v.SHA256); i >= 0 {
 		for _, c := range p.take(i).Copies {
-			if v.on(c.Node) < 0 {
+			if v.indexOn(c.Node) < 0 {
 				v.Copies = append(v.Copies, c)
 			}
 		}
 	}
-	for _, c := range v.Copies { // it is no longer for the verdicts to decide
-		s.unlisted.delete(v.unlisted(p.chain, c))
+	for _, c := range v.Copies { // a kept copy is no longer an unlisted one
+		s.unlisted.delete(v.asUnlisted(p.chain, c))
 	}
 	p.versions = append(p.versions, v)
-	// What inventories have found does not count, or it would push out what an operator has been promised.
+	// Versions without an Actor were found in inventories. They do not count towards versionsMax, or they
+	// would push out the versions with which an operator can undo a change.
 	counts := func(x Version) bool { return s.level < feature.Steady || x.Actor != "" }
 	expires := func(x Version) bool { return counts(x) && x.Expires != placement.Never }
 	counted := slices.DeleteFunc(slices.Clone(p.versions), func(x Version) bool { return !counts(x) })
 	if i := slices.IndexFunc(p.versions, expires); len(counted) > versionsMax && i >= 0 {
-		s.release(p.chain, p.take(i))
+		s.releaseVersion(p.chain, p.take(i))
 	}
 }
 
-// unlisted returns a copy of v as one that the state has no verdict on yet.
-func (v *Version) unlisted(id placement.ChainID, c VersionCopy) UnlistedCopy {
+// asUnlisted converts one of the version's copies to an [UnlistedCopy] with the verdict CopyWait.
+func (v *Version) asUnlisted(id placement.ChainID, c VersionCopy) UnlistedCopy {
 	if v.Data != "" {
 		return UnlistedCopy{Node: c.Node, Chain: id, Epoch: c.Epoch, Verdict: CopyWait, Foreign: true, Data: v.Data}
 	}
@@ -134,17 +136,17 @@ func (v *Version) unlisted(id placement.ChainID, c VersionCopy) UnlistedCopy {
 	}
 }
 
-// release lets the nodes delete the copies of a version that is no longer kept. A node with a
+// releaseVersion lets the nodes delete the copies of a version that is no longer kept. A node with a
 // task for the chain needs no order for that epoch: it deletes superseded versions by itself.
-func (s *state) release(id placement.ChainID, v Version) {
+func (s *state) releaseVersion(id placement.ChainID, v Version) {
 	c := s.chain(id)
 	for _, at := range v.Copies {
 		if v.Data != "" {
-			s.listedAt(at.Node, s.nextRevision()) // an earlier inventory would withdraw the order
+			s.setMinInventory(at.Node, s.nextRevision()) // an older inventory would undo the discard
 		}
 		hasTask := v.Data == "" && c != nil && c.Content != nil && c.Holder(at.Node) != nil
 		if !hasTask || (s.level >= feature.Steady && c.Holder(at.Node).Epoch != at.Epoch) {
-			s.discard(v.unlisted(id, at))
+			s.discard(v.asUnlisted(id, at))
 		}
 	}
 }
@@ -156,24 +158,24 @@ func (s *state) discard(x UnlistedCopy) {
 }
 
 // releaseAll gives up all versions in p.
-func (s *state) releaseAll(p *past) {
+func (s *state) releaseAll(p *chainPast) {
 	for _, v := range p.versions {
-		s.release(p.chain, v)
+		s.releaseVersion(p.chain, v)
 	}
 	p.versions = nil
 }
 
-// keepDeleted updates the past of a chain that is about to be deleted. It returns what is kept of
-// the chain's content.
-func (t *tx) keepDeleted(c *placement.Chain, final bool) (p *past, kept Version) {
-	if t.keepsData(c) {
+// keepDeleted updates the chainPast of a chain that is about to be deleted. It returns what is kept of the
+// chain's content.
+func (t *tx) keepDeleted(c *placement.Chain, final bool) (p *chainPast, kept Version) {
+	if t.canKeepData(c) {
 		return t.keepDeletedData(c, final), kept
 	}
 	final = final || (c.Spec.Acks != nil && t.level < placement.KeptDataLevel)
 	p = t.past.edit(c.ID)
-	t.settleVersions(p)
-	t.contentReplaced(p, c) // a node that is away may have a newer version, which an undelete needs
-	p.refused, p.fenced = nil, 0
+	t.startExpiries(p)
+	t.noteReplaced(p, c) // a node that is away may have a newer version, which an undelete needs
+	p.refused, p.fencedToken = nil, 0
 	if final || t.config.DeleteGrace == 0 {
 		p.gaps = nil
 		return p, kept
@@ -187,23 +189,23 @@ func (t *tx) keepDeleted(c *placement.Chain, final bool) (p *past, kept Version)
 func (t *tx) purgeChain(b *PurgeChain) Result {
 	switch {
 	case t.level < VersionsLevel:
-		return t.tooEarly("purge")
+		return t.needsUpgrade("purge")
 	case t.chain(b.Chain) == nil && b.IfGeneration == 0 && len(t.past.of(b.Chain).versions) > 0:
 		return t.purgeVersions(&PurgeVersions{b.Chain})
 	}
-	return t.endChain((*DeleteChain)(b), true)
+	return t.deleteOrPurge((*DeleteChain)(b), true)
 }
 
 func (t *tx) replaceContent(b *ReplaceContent) Result {
 	if t.level < VersionsLevel {
-		return t.tooEarly("keep")
+		return t.needsUpgrade("keep")
 	}
 	return t.commitOrRefuse((*CommitContent)(b), true)
 }
 
 func (t *tx) undeleteChain(b *UndeleteChain) Result {
 	if t.level < VersionsLevel {
-		return t.tooEarly("undelete")
+		return t.needsUpgrade("undelete")
 	}
 	p := t.past.edit(b.Chain)
 	i := p.lastDeleted()
@@ -213,11 +215,11 @@ func (t *tx) undeleteChain(b *UndeleteChain) Result {
 		return refuse(placement.Exists, "chain %s has been created again, and only one of the two has acks; "+
 			"to get the deleted data, delete this chain, create it as it was, and see: "+
 			"holdfast chain versions %[1]s", b.Chain)
-	case t.withCopies(b.Chain) != nil && i >= 0 && len(p.versions[i].Copies) > 0:
+	case t.nonPoolChain(b.Chain) != nil && i >= 0 && len(p.versions[i].Copies) > 0:
 		return refuse(placement.Exists, "chain %s has been created again; to give it the deleted content: holdfast chain revert %[1]s --to %.12s", b.Chain, p.versions[i].SHA256)
 	case t.chain(b.Chain) != nil:
 		return refuse(placement.Exists, "chain %s exists", b.Chain)
-	case i < 0 && len(t.unlisted.ofUse(b.Chain, t.tombstones)) > 0:
+	case i < 0 && len(t.unlisted.usable(b.Chain, t.tombstones)) > 0:
 		return refuse(placement.UnknownChain, "chain %s was not deleted, but nodes have copies of it; to create it from them: holdfast chain adopt --dry-run", b.Chain)
 	case i < 0 && t.level >= placement.KeptDataLevel:
 		return refuse(placement.UnknownChain, "nothing is kept of a chain %s: it never existed, belonged to a "+
@@ -263,13 +265,14 @@ func (t *tx) undeleteChain(b *UndeleteChain) Result {
 	return Result{Created: true, Chain: t.chain(c.ID)}
 }
 
-// confirmDiscards lets the orders stand that a deletion has given to runners, although its tombstone ends. Their
-// copies without a hash would otherwise pass for those of the undeleted chain, which begins anew.
+// confirmDiscards keeps a deletion's discard orders to runners in force when an undelete removes the
+// tombstone. The runners' copies have no hash, and could otherwise be mistaken for copies of the undeleted
+// chain.
 func (t *tx) confirmDiscards(id placement.ChainID) {
 	for _, s := range t.unlisted.of(id) {
-		ordered := s.Verdict == CopyDiscard && s.SHA256 == "" && s.deletedWith(t.tombstones)
+		ordered := s.Verdict == CopyDiscard && s.SHA256 == "" && s.isDeleted(t.tombstones)
 		if t.level >= feature.Steady && ordered && t.node(s.Node).HasRunner() {
-			s.Doubted = true // the verdict on such a copy is final
+			s.Doubted = true // a discard verdict on a doubted copy is final
 			t.unlisted.set(s)
 		}
 	}
@@ -277,7 +280,7 @@ func (t *tx) confirmDiscards(id placement.ChainID) {
 
 func (t *tx) revertChain(b *RevertChain) Result {
 	if t.level < VersionsLevel {
-		return t.tooEarly("revert")
+		return t.needsUpgrade("revert")
 	}
 	old := t.chain(b.Chain)
 	switch {
@@ -289,7 +292,7 @@ func (t *tx) revertChain(b *RevertChain) Result {
 		return refused(old.MayHaveContent())
 	case !isSHA256(b.SHA256):
 		return refuse(placement.Invalid, "sha256: %.80q is not a lower-case hexadecimal SHA-256", b.SHA256)
-	case b.SHA256 == old.SHA256() && t.past.of(b.Chain).search == 0:
+	case b.SHA256 == old.SHA256() && t.past.of(b.Chain).searchSince == 0:
 		return Result{Chain: old}
 	}
 	p := t.past.edit(b.Chain)
@@ -309,8 +312,8 @@ func (t *tx) revertChain(b *RevertChain) Result {
 		return refusal
 	}
 	c := old.Clone()
-	t.contentReplaced(p, old)
-	t.settleVersions(p)
+	t.noteReplaced(p, old)
+	t.startExpiries(p)
 	t.switchTo(p, c, all[i])
 	t.putPast(p)
 	t.putChain(c)
@@ -327,9 +330,10 @@ func (t *tx) mayRevertTo(b *RevertChain, v *Version) Result {
 		b.SHA256, b.Chain, v.Copies[0].Node)
 }
 
-// switchTo makes v the content of c, a writable clone, and keeps the replaced one. The owner has
-// read the replaced content, so it must not write over the new one.
-func (t *tx) switchTo(p *past, c *placement.Chain, v Version) {
+// switchTo makes a version the chain's current content, and keeps the replaced content. It also fences the
+// owner, which has read the replaced content, and so must not overwrite the new one. c must be a writable
+// clone.
+func (t *tx) switchTo(p *chainPast, c *placement.Chain, v Version) {
 	if i := p.index(v.SHA256); i >= 0 {
 		p.take(i)
 	}
@@ -341,14 +345,14 @@ func (t *tx) switchTo(p *past, c *placement.Chain, v Version) {
 	}
 	replaced := c.SHA256()
 	if m := c.Rebalance(); m != nil && m.MayCallOff() { // its victim may have the only copy of v
-		t.callOff(c, m, placement.ReasonSuperseded, "the chain takes another version")
+		t.cancelOpenMove(c, m, placement.ReasonSuperseded, "the chain takes another version")
 	} else if m != nil {
 		removeMove(c, m.ID)
 	}
 	t.adoptVersion(c, v)
 	for i := range c.Holders {
 		if h := &c.Holders[i]; h.Phase == placement.Pulling && h.SHA256 == replaced {
-			h.SHA256 = "" // p says whether the node still has it
+			h.SHA256 = "" // the kept versions now track the replaced content
 		}
 	}
 	t.setForeign(c)
@@ -358,16 +362,16 @@ func (t *tx) switchTo(p *past, c *placement.Chain, v Version) {
 }
 
 // fenceOwner asks the owner of a chain to yield, and refuses its further uploads.
-func (t *tx) fenceOwner(p *past) {
+func (t *tx) fenceOwner(p *chainPast) {
 	if o := t.owners.of(p.chain); !o.Vacant() {
-		p.fenced = o.Token
-		t.yield(o, "", placement.YieldReverted)
+		p.fencedToken = o.Token
+		t.askToYield(o, "", placement.YieldReverted)
 	}
 }
 
 // adoptVersion makes the nodes that have v holders of it.
 func (t *tx) adoptVersion(c *placement.Chain, v Version) {
-	copies := convert(v.Copies, func(at VersionCopy) UnlistedCopy { return v.unlisted(c.ID, at) })
+	copies := convert(v.Copies, func(at VersionCopy) UnlistedCopy { return v.asUnlisted(c.ID, at) })
 	for _, x := range copies {
 		t.unlisted.set(x)
 	}
@@ -376,7 +380,7 @@ func (t *tx) adoptVersion(c *placement.Chain, v Version) {
 
 func (t *tx) purgeVersions(b *PurgeVersions) Result {
 	if t.level < VersionsLevel {
-		return t.tooEarly("purge")
+		return t.needsUpgrade("purge")
 	}
 	p := t.past.edit(b.Chain)
 	// The list that the operator has seen has each content only once, so it may hide a doubted copy.
@@ -392,7 +396,7 @@ func (t *tx) purgeVersions(b *PurgeVersions) Result {
 	switch {
 	case t.op.Reason == "":
 		return refuse(placement.Invalid, "reason: erasing versions needs one")
-	case p.search != 0:
+	case p.searchSince != 0:
 		return refuse(placement.LastCopy, "chain %s has nothing but these versions; choose one with holdfast chain revert, or delete the chain", b.Chain)
 	case len(p.versions)+len(doubted) == 0 && t.level >= feature.Steady && len(t.foreignNodes(b.Chain)) > 0:
 		return refuse(placement.UnknownChain, "chain %s has only foreign versions, which are purged on each node: "+
@@ -402,13 +406,14 @@ func (t *tx) purgeVersions(b *PurgeVersions) Result {
 	}
 	for _, s := range doubted {
 		t.discard(s)
-		t.changed(Change{Revision: t.nextRevision(), Kind: ChangeNode, ID: string(s.Node)})
+		t.noteChange(Change{Revision: t.nextRevision(), Kind: ChangeNode, ID: string(s.Node)})
 	}
 	t.releaseAll(p)
 	t.putPast(p)
 	return Result{}
 }
 
-func (t *tx) tooEarly(what string) Result {
+// needsUpgrade returns the refusal for something that the cluster's feature level does not support yet.
+func (t *tx) needsUpgrade(what string) Result {
 	return refuse(placement.Unsupported, "%s: every server must first be upgraded; the cluster is at feature level %d", what, t.level)
 }

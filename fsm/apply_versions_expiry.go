@@ -14,15 +14,15 @@ import (
 func (s *state) forgetVersionsOn(node placement.NodeID) {
 	for _, id := range s.past.chainsOn(node) {
 		p := s.past.edit(id)
-		s.forget(p, func(_ *Version, c VersionCopy) bool { return c.Node == node })
+		s.forgetCopies(p, func(_ *Version, c VersionCopy) bool { return c.Node == node })
 		s.putPast(p)
 	}
 }
 
-// forget removes the copies that are gone, and reports whether there were any. A version without
-// copies is removed, too, unless it says that a deleted chain had content, or a node may yet list it within its
-// grace.
-func (s *state) forget(p *past, gone func(*Version, VersionCopy) bool) bool {
+// forgetCopies removes the kept copies for which gone returns true, and reports whether there were any. A
+// version without copies is removed too, unless it records a deleted chain, or is replaced content that a
+// node may still report before it expires.
+func (s *state) forgetCopies(p *chainPast, gone func(*Version, VersionCopy) bool) bool {
 	changed := false
 	for i := range p.versions {
 		v := &p.versions[i]
@@ -31,15 +31,17 @@ func (s *state) forget(p *past, gone func(*Version, VersionCopy) bool) bool {
 		changed = changed || len(v.Copies) < before
 	}
 	p.versions = slices.DeleteFunc(p.versions, func(v Version) bool {
-		awaited := s.level >= feature.Steady && v.State == VersionReplaced && v.Data == "" && p.search == 0
+		awaited := s.level >= feature.Steady && v.State == VersionReplaced && v.Data == "" && p.searchSince == 0
 		return len(v.Copies) == 0 && v.State != VersionDeleted && !awaited
 	})
 	return changed
 }
 
-// follow gives each kept copy on a node the epoch under which an inventory lists its bytes. It reports whether
-// that has changed p.
-func (p *past) follow(node placement.NodeID, listed placement.Revision, items []placement.ReportItem) (changed bool) {
+// updateEpochs sets the epoch of each kept copy on a node to the epoch that the node's inventory reports
+// for the same hash. It reports whether anything changed.
+func (p *chainPast) updateEpochs(
+	node placement.NodeID, listed placement.Revision, items []placement.ReportItem,
+) (changed bool) {
 	for i := range p.versions {
 		v := &p.versions[i]
 		var epochs []placement.Epoch
@@ -48,7 +50,7 @@ func (p *past) follow(node placement.NodeID, listed placement.Revision, items []
 				epochs = append(epochs, item.Epoch)
 			}
 		}
-		k := v.on(node)
+		k := v.indexOn(node)
 		if k >= 0 && v.Kept <= listed && len(epochs) > 0 && !slices.Contains(epochs, v.Copies[k].Epoch) {
 			v.Copies[k].Epoch = slices.Max(epochs)
 			changed = true
@@ -57,13 +59,13 @@ func (p *past) follow(node placement.NodeID, listed placement.Revision, items []
 	return changed
 }
 
-// lostVersion records that a kept copy is gone: it has given way, or was damaged.
-func (t *tx) lostVersion(b *placement.Report, item *placement.ReportItem) {
+// forgetLostCopy records that a kept copy is gone: its node has deleted it to make room, or it was damaged.
+func (t *tx) forgetLostCopy(b *placement.Report, item *placement.ReportItem) {
 	if _, ok := t.past.byChain.Get(item.Chain); !ok {
 		return
 	}
 	p := t.past.edit(item.Chain)
-	if t.forget(p, func(v *Version, c VersionCopy) bool {
+	if t.forgetCopies(p, func(v *Version, c VersionCopy) bool {
 		return c.Node == b.Node && c.Epoch == item.Epoch && v.SHA256 == item.SHA256 && v.Kept <= b.Revision
 	}) {
 		t.putPast(p)
@@ -75,13 +77,13 @@ func (t *tx) lostVersion(b *placement.Report, item *placement.ReportItem) {
 func (s *state) expireVersions() {
 	for {
 		_, id, ok := s.past.expiries.Min()
-		if p := s.past.of(id); !ok || s.now < p.expires() {
+		if p := s.past.of(id); !ok || s.now < p.firstExpiry() {
 			break
 		}
 		p := s.past.edit(id)
 		for i, v := range slices.Backward(slices.Clone(p.versions)) {
 			if v.Expires != placement.Never && s.now >= v.Expires {
-				s.release(id, p.take(i))
+				s.releaseVersion(id, p.take(i))
 			}
 		}
 		s.putPast(p)
@@ -93,7 +95,7 @@ func (s *state) expireVersions() {
 
 // makeRoom gives up kept copies on node until the rest fits its capacity.
 func (s *state) makeRoom(node placement.NodeID) {
-	live := s.live()
+	live := s.liveView()
 	if s.past.excess(&live, node) <= 0 {
 		return
 	}
@@ -102,14 +104,14 @@ func (s *state) makeRoom(node placement.NodeID) {
 		if excess <= 0 {
 			return
 		}
-		if s.forget(p, func(v *Version, c VersionCopy) bool {
+		if s.forgetCopies(p, func(v *Version, c VersionCopy) bool {
 			if c.Node != node || v.Data != "" || v.Expires == placement.Never || excess <= 0 {
 				return false
 			}
 			excess -= v.SizeBytes
-			s.release(id, Version{SHA256: v.SHA256, SizeBytes: v.SizeBytes, Copies: []VersionCopy{c}})
+			s.releaseVersion(id, Version{SHA256: v.SHA256, SizeBytes: v.SizeBytes, Copies: []VersionCopy{c}})
 			if s.level >= feature.Steady { // else the node would keep it, as a copy that the state does not know
-				s.discard(v.unlisted(id, c))
+				s.discard(v.asUnlisted(id, c))
 			}
 			return true
 		}) {
@@ -118,7 +120,7 @@ func (s *state) makeRoom(node placement.NodeID) {
 	}
 }
 
-// excess returns how many bytes of kept copies must give way on node.
+// excess returns how many bytes of kept copies the node must delete to fit its capacity.
 func (t pastTable) excess(v *placement.View, node placement.NodeID) int64 {
 	kept, _ := t.bytes.Get(node)
 	n, u := v.Node(node), v.Usage(node)
@@ -132,12 +134,12 @@ func (t pastTable) excess(v *placement.View, node placement.NodeID) int64 {
 // that cluster time would give one up.
 func (v *View) VersionsExpire(now placement.Time) (later, due bool) {
 	later, due = v.pastExpires(now)
-	return later || v.unlisted.expiring.Len() > 0, due || v.unsavedDue(now)
+	return later || v.unlisted.expiring.Len() > 0, due || v.isUnsavedDue(now)
 }
 
 func (v *View) pastExpires(now placement.Time) (later, due bool) {
 	_, id, later := v.past.expiries.Min()
-	if p := v.past.of(id); !later || now >= p.expires() {
+	if p := v.past.of(id); !later || now >= p.firstExpiry() {
 		return later, later
 	}
 	v.past.bytes.Scan(func(node placement.NodeID, _ int64) bool {

@@ -6,38 +6,41 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// An operator may delete, undelete or create a chain while disks have contents under its id that a recovery
-// has made the state forget. This file keeps them for Config.DeleteGrace (docs/internals/rules.md#s30). All
-// of it is of [placement.KeptDataLevel].
+// After a recovery, disks may have contents that the state has forgotten. An operator may then delete,
+// undelete or create a chain with the same id. This file keeps the forgotten contents for
+// Config.DeleteGrace in that case (docs/internals/rules.md#s30). It applies from [placement.KeptDataLevel]
+// on.
 
-// keepUnknown keeps the copy of a content that its chain does not go on with.
-func (t *tx) keepUnknown(p *past, sha string, size int64, at VersionCopy) {
+// keepUnknown keeps a copy whose content the chain does not use. The copy joins the version with its hash,
+// or else becomes a new version that expires.
+func (t *tx) keepUnknown(p *chainPast, sha string, size int64, at VersionCopy) {
 	if i := p.index(sha); i >= 0 {
-		if p.versions[i].on(at.Node) < 0 {
+		if p.versions[i].indexOn(at.Node) < 0 {
 			p.versions[i].Copies = append(p.versions[i].Copies, at)
 			p.versions[i].Kept = t.rev
 		}
 		return
 	}
-	t.keep(p, Version{
+	t.keepVersion(p, Version{
 		State: VersionReplaced, SHA256: sha, SizeBytes: size, Copies: []VersionCopy{at},
 		Kept: t.rev, Expires: t.now.Add(t.config.DeleteGrace), Wall: t.batch.Wall,
 	})
 }
 
-// keepOrphans keeps the unlisted contents under an id, except one. They would count as superseded, or as
-// deleted. Foreign ones never do.
-func (t *tx) keepOrphans(p *past, except string) {
-	for _, s := range t.unlisted.ofUse(p.chain, t.tombstones) {
+// keepOrphans turns a chain's unlisted contents into kept versions, except the content with the given hash.
+// They would otherwise be discarded as superseded or deleted. Foreign copies are not at that risk, and are
+// skipped.
+func (t *tx) keepOrphans(p *chainPast, except string) {
+	for _, s := range t.unlisted.usable(p.chain, t.tombstones) {
 		other := s.SHA256 != "" && s.SHA256 != except && !s.Foreign
 		if t.level >= placement.KeptDataLevel && other && t.keepsVersions(s.Node) {
-			t.keepUnknown(p, s.SHA256, s.SizeBytes, s.at())
+			t.keepUnknown(p, s.SHA256, s.SizeBytes, s.versionCopy())
 		}
 	}
 }
 
-// keepUndecided is called when c gets its first copy without having adopted one. Nobody has chosen between
-// that and the contents that nodes have under its id, so they stay until an operator does.
+// keepUndecided is called when a chain gets its first copy without adopting one. Nodes may have other
+// contents with the chain's id. Nobody has rejected those, so they are kept until an operator decides.
 func (t *tx) keepUndecided(c *placement.Chain) {
 	if t.level < placement.KeptDataLevel || t.unlisted.byChain.Len() == 0 || c.Spec.Acks != nil {
 		return
@@ -49,32 +52,34 @@ func (t *tx) keepUndecided(c *placement.Chain) {
 		p.versions[i].State = VersionFound
 		p.versions[i].Expires = placement.Never
 	}
-	t.past.set(p) // nodes learn of it with the change of the chain
+	t.past.set(p) // no notification: the chain's own change wakes the nodes
 }
 
-// keepUnadopted keeps what a chain that is deleted without content might still have adopted.
-func (t *tx) keepUnadopted(p *past) {
+// keepUnadopted is called when a chain without content is deleted. It keeps the copies that the chain might
+// still have adopted.
+func (t *tx) keepUnadopted(p *chainPast) {
 	t.keepOrphans(p, "")
 	if t.level >= placement.KeptDataLevel && t.guard != nil {
-		p.addGap(gap{Before: t.rev})
+		p.addGap(versionGap{Before: t.rev})
 	}
 }
 
-// searchAgain forgets the copies on a node that keepUnknown has kept, if their chain has lost its content since.
-// The search then finds them, and they no longer expire.
-func (t *tx) searchAgain(p *past, on placement.NodeID) bool {
-	if p.search == 0 || t.level < placement.KeptDataLevel {
+// searchAgain applies to a chain that has lost its content, and searches for a surviving version. It
+// forgets the copies that keepUnknown has kept on a node, so that the search finds them anew and they no
+// longer expire. It reports whether there were any.
+func (t *tx) searchAgain(p *chainPast, on placement.NodeID) bool {
+	if p.searchSince == 0 || t.level < placement.KeptDataLevel {
 		return false
 	}
-	return t.forget(p, func(v *Version, at VersionCopy) bool {
-		deleted := UnlistedCopy{Chain: p.chain, Epoch: at.Epoch}.deletedWith(t.tombstones)
+	return t.forgetCopies(p, func(v *Version, at VersionCopy) bool {
+		deleted := UnlistedCopy{Chain: p.chain, Epoch: at.Epoch}.isDeleted(t.tombstones)
 		return at.Node == on && v.State == VersionReplaced && v.Actor == "" && !deleted
 	})
 }
 
-// keepReported keeps the copies among items of the content that old had before it went forward. The state
-// may have known none of them.
-func (t *tx) keepReported(p *past, old *placement.Chain, on placement.NodeID, items []placement.ReportItem) {
+// keepReported keeps the reported copies of the chain's previous content, which a recovery has just
+// replaced. The state may have known none of these copies.
+func (t *tx) keepReported(p *chainPast, old *placement.Chain, on placement.NodeID, items []placement.ReportItem) {
 	for _, x := range items {
 		if t.level >= placement.KeptDataLevel && x.SHA256 != "" && x.SHA256 == old.SHA256() && !x.Foreign {
 			t.keepUnknown(p, x.SHA256, x.SizeBytes, VersionCopy{on, x.Epoch, orderOf(&x)})
@@ -82,19 +87,20 @@ func (t *tx) keepReported(p *past, old *placement.Chain, on placement.NodeID, it
 	}
 }
 
-// ofOtherKind reports whether c has acks, and s is the copy of a chain without. Neither replaces the other.
-func (s UnlistedCopy) ofOtherKind(v *placement.View, c *placement.Chain) bool {
+// isOtherKind reports whether the chain is a database, while the copy comes from an ordinary chain with the
+// same id. Neither replaces the other.
+func (s UnlistedCopy) isOtherKind(v *placement.View, c *placement.Chain) bool {
 	return v.FeatureLevel >= placement.KeptDataLevel && c.Spec.Acks != nil && !v.Node(s.Node).HasAdapter()
 }
 
-// mayShareID reports whether nodes may have orphans of another kind under the id of c. A tombstone of c would
-// delete them.
+// mayShareID reports whether the chain is a database, and nodes may have orphans of an ordinary chain with
+// the same id. A tombstone for the database would delete those orphans.
 func (t *tx) mayShareID(c *placement.Chain) bool {
 	if t.level < placement.KeptDataLevel || c.Spec.Acks == nil {
 		return false
 	}
-	v := t.live()
-	orphan := func(s UnlistedCopy) bool { return !s.Foreign && s.ofOtherKind(&v, c) }
-	return slices.ContainsFunc(t.unlisted.ofUse(c.ID, t.tombstones), orphan) ||
+	v := t.liveView()
+	orphan := func(s UnlistedCopy) bool { return !s.Foreign && s.isOtherKind(&v, c) }
+	return slices.ContainsFunc(t.unlisted.usable(c.ID, t.tombstones), orphan) ||
 		slices.ContainsFunc(t.nodes.Values(), t.past.awaits)
 }

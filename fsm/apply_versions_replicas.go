@@ -9,12 +9,12 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// The copies of a chain with acks that was deleted or reverted, and those that an operator's grant leaves
-// behind, are versions like those of a stored content (docs/internals/rules.md#r10). All of this file is of
-// [placement.KeptDataLevel].
+// This file keeps the copies of a database as a [Version] when the database is deleted or reverted, or when
+// an operator chooses a primary that may lack their writes (docs/internals/rules.md#r10). It applies from
+// [placement.KeptDataLevel] on.
 
-// versionName returns what stands for the hash in a version of a chain with acks. Several versions can
-// have one data ID, so the revision of their cause tells them apart.
+// versionName returns the name of a database's version, which takes the place of a content hash. Several
+// versions can share a data ID, so the name includes the revision of the event that created the version.
 func versionName(data string, cause placement.Revision) string {
 	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%s/%d", data, cause)))
 }
@@ -27,23 +27,24 @@ func (t *tx) newDataVersion(c *placement.Chain, data string, why VersionState, c
 	}
 }
 
-// addCopy adds the copy on node to a version with Data, unless it has one there.
+// addCopy adds the node's copy to a database's version, unless the version lists that node already.
 func (v *Version) addCopy(node placement.NodeID) {
-	if v.on(node) < 0 {
+	if v.indexOn(node) < 0 {
 		_, epoch := placement.ParseDataID(v.Data)
 		v.Copies = append(v.Copies, VersionCopy{Node: node, Epoch: epoch})
 	}
 }
 
-// keepsData reports whether c has acks, and data that can be kept as a version.
-func (t *tx) keepsData(c *placement.Chain) bool {
-	return t.level >= placement.KeptDataLevel && new(t.live()).Replication(c.ID) != nil
+// canKeepData reports whether the chain is a database whose data can be kept as a version.
+func (t *tx) canKeepData(c *placement.Chain) bool {
+	return t.level >= placement.KeptDataLevel && new(t.liveView()).Replication(c.ID) != nil
 }
 
-// keepData makes a version of all present copies of c, which is about to be deleted or to take other data.
-// If the chain has had no primary, they are empty, and are deleted instead. Then it returns false.
-func (t *tx) keepData(p *past, c *placement.Chain, why VersionState) bool {
-	r := sealed(t.owners.of(c.ID))
+// keepData keeps all current copies of a database as one version, before the database is deleted or
+// switched to other data. It reports whether it kept a version. If the database never had a primary, its
+// copies are empty, and are discarded instead.
+func (t *tx) keepData(p *chainPast, c *placement.Chain, why VersionState) bool {
+	r := sealedReplication(t.owners.of(c.ID))
 	v := t.newDataVersion(c, r.ID, why, t.nextRevision())
 	v.Kept = t.rev
 	v.Actor = t.op.Actor
@@ -57,14 +58,14 @@ func (t *tx) keepData(p *past, c *placement.Chain, why VersionState) bool {
 		}
 	}
 	v.Copies = slices.DeleteFunc(v.Copies, func(at VersionCopy) bool {
-		return r.Retains(at.Node) || t.unlisted.released(at.Node, c.ID, r.ID) // it has yet to make its copy
+		return r.Retains(at.Node) || t.unlisted.isReleased(at.Node, c.ID, r.ID) // the node has only an older copy
 	})
 	for _, node := range t.takeUnlisted(c.ID, r.ID) {
 		v.addCopy(node)
 	}
 	switch {
 	case len(r.Members) == 0 && !r.Doubted:
-		t.release(c.ID, v)
+		t.releaseVersion(c.ID, v)
 		return false
 	case why == VersionDeleted:
 		v.Replication = r
@@ -73,18 +74,18 @@ func (t *tx) keepData(p *past, c *placement.Chain, why VersionState) bool {
 	case why == VersionFound:
 		v.Expires = placement.Never
 	}
-	t.keep(p, v)
+	t.keepVersion(p, v)
 	return true
 }
 
-// keepDeletedData is keepDeleted for a chain with acks.
-func (t *tx) keepDeletedData(c *placement.Chain, final bool) *past {
+// keepDeletedData is keepDeleted for a database.
+func (t *tx) keepDeletedData(c *placement.Chain, final bool) *chainPast {
 	p := t.past.edit(c.ID)
-	t.settleVersions(p)
+	t.startExpiries(p)
 	final = final || t.config.DeleteGrace == 0
 	kept := t.keepData(p, c, VersionDeleted)
 	if kept && final {
-		t.release(c.ID, p.take(p.lastDeleted()))
+		t.releaseVersion(c.ID, p.take(p.lastDeleted()))
 	}
 	if !kept && !final {
 		t.keepContent(p, c, VersionDeleted) // only the spec
@@ -92,11 +93,11 @@ func (t *tx) keepDeletedData(c *placement.Chain, final bool) *past {
 	return p
 }
 
-// takeUnlisted forgets the unlisted copies with some data, and returns their nodes. It leaves those that
-// were purged, or have expired.
+// takeUnlisted forgets the unlisted copies with the given data ID, and returns their nodes. It skips copies
+// that were purged or have expired.
 func (t *tx) takeUnlisted(id placement.ChainID, data string) (nodes []placement.NodeID) {
 	for _, s := range t.unlisted.of(id) {
-		if s.Data == data && !s.released() {
+		if s.Data == data && !s.isReleased() {
 			t.unlisted.delete(s)
 			nodes = append(nodes, s.Node)
 		}
@@ -104,10 +105,11 @@ func (t *tx) takeUnlisted(id placement.ChainID, data string) (nodes []placement.
 	return nodes
 }
 
-// released reports whether s is a copy of a chain with acks that was purged, or whose version has ended.
-func (s UnlistedCopy) released() bool { return s.Data != "" && s.Foreign && s.Verdict == CopyDiscard }
+// isReleased reports whether s is a copy of a database that was purged, or whose version has ended.
+func (s UnlistedCopy) isReleased() bool { return s.Data != "" && s.Foreign && s.Verdict == CopyDiscard }
 
-// mayTakeData refuses while the owner of an earlier chain of another kind has not given it back.
+// mayTakeData refuses to give a database existing data while an earlier chain with the same id, which was
+// no database, still has an owner.
 func (t *tx) mayTakeData(id placement.ChainID) Result {
 	if o := t.owners.of(id); !o.Vacant() && o.Replication == nil {
 		return refuse(placement.StaleDecision, "%s is giving back an earlier chain %s; try again", o.Node, id)
@@ -115,8 +117,9 @@ func (t *tx) mayTakeData(id placement.ChainID) Result {
 	return Result{}
 }
 
-// takeData makes the copies of v those of c, which must be writable, and which the caller stores. If v has
-// no Replication, nothing proves which copy is complete, so an operator must grant the chain.
+// takeData makes a version's copies the copies of a database. If the version has no Replication, nothing
+// proves which copy is complete, so an operator must choose the primary. c must be writable, and the caller
+// stores it.
 func (t *tx) takeData(c *placement.Chain, v Version) {
 	r := placement.Replication{ID: v.Data, Acks: *c.Spec.Acks, Doubted: true}
 	if v.Replication != nil {
@@ -128,13 +131,13 @@ func (t *tx) takeData(c *placement.Chain, v Version) {
 		}
 	}
 	if t.level >= feature.Steady && v.Replication == nil && v.Spec != nil && v.Spec.Continues() {
-		r.DirectTTL = new(t.live()).LeaseTTL() // its last primary may still serve (docs/internals/rules.md#r11)
+		r.DirectTTL = new(t.liveView()).LeaseTTL() // its last primary may still serve (docs/internals/rules.md#r11)
 	}
 	r.Revision = t.nextRevision()
 	r.Seal = placement.Token(t.rev)
 	next := placement.Owner{Chain: c.ID, Since: t.now}
 	if o := t.owners.of(c.ID); !o.Vacant() { // only the owner itself can end its ownership
-		t.yield(o, "", placement.YieldReverted)
+		t.askToYield(o, "", placement.YieldReverted)
 		next = *t.owners.of(c.ID)
 		next.Yielding = placement.YieldReverted
 	}
@@ -162,16 +165,17 @@ func (s *state) addFoundHolder(c *placement.Chain, node placement.NodeID) {
 	s.drainAgain(node)
 }
 
-// switchData gives a chain the data of v, and keeps what it had as a version in the state why.
-func (t *tx) switchData(p *past, old *placement.Chain, v Version, why VersionState) {
+// switchData switches a database to the given version. The previous data is kept as a version, whose State
+// is the argument why.
+func (t *tx) switchData(p *chainPast, old *placement.Chain, v Version, why VersionState) {
 	if i := p.index(v.SHA256); i >= 0 {
 		p.take(i)
 	}
 	t.keepData(p, old, why)
 	c := old.Clone()
-	v.Replication = nil // it may have had other acks
+	v.Replication = nil // the version may have been written with different acks
 	t.takeData(c, v)
-	if why == VersionReplaced { // the choice of an operator stands: see continues
+	if why == VersionReplaced { // no recovery may undo an operator's choice: see shouldSwitchData
 		c.Generation = placement.Generation(t.nextRevision())
 	}
 	t.putChain(c)
@@ -181,9 +185,9 @@ func (t *tx) switchData(p *past, old *placement.Chain, v Version, why VersionSta
 	}
 }
 
-// revertData is revertChain for a chain with acks.
+// revertData is revertChain for a database.
 func (t *tx) revertData(b *RevertChain) Result {
-	if o, refusal := t.replicated(b.Chain); o == nil {
+	if o, refusal := t.databaseOwner(b.Chain); o == nil {
 		return refusal
 	}
 	old := t.chain(b.Chain)
@@ -197,13 +201,13 @@ func (t *tx) revertData(b *RevertChain) Result {
 	if refusal := t.mayRevertTo(b, &all[i]); !refusal.OK() {
 		return refusal
 	}
-	t.settleVersions(p)
+	t.startExpiries(p)
 	t.switchData(p, old, all[i], VersionReplaced)
 	return Result{Chain: t.chain(b.Chain)}
 }
 
-// keepLeftBehind keeps a copy of c that the last lossy grant has left behind on node. The grace of its
-// version starts again, because the node may have been away.
+// keepLeftBehind keeps a database's copy that may have writes which the last lossy grant gave up. The
+// version's grace period starts again, because the node may have been away.
 func (t *tx) keepLeftBehind(c *placement.Chain, node placement.NodeID, data string) {
 	r := t.owners.of(c.ID).Replication
 	if data == r.ID && c.Holder(node) != nil {
@@ -215,14 +219,14 @@ func (t *tx) keepLeftBehind(c *placement.Chain, node placement.NodeID, data stri
 	v.Kept = t.nextRevision()
 	v.addCopy(node)
 	p := t.past.edit(c.ID)
-	t.keep(p, v)
+	t.keepVersion(p, v)
 	t.putPast(p)
 	t.updateForeign(c.ID)
 }
 
-// updateRetained makes [placement.Replication].Retained follow the versions of a chain. It reports whether
-// that has changed it.
-func (s *state) updateRetained(p *past) bool {
+// updateRetained recomputes [placement.Replication].Retained from a database's kept versions, and reports
+// whether the list has changed.
+func (s *state) updateRetained(p *chainPast) bool {
 	o := s.owners.of(p.chain)
 	if o == nil || o.Replication == nil || o.Yielding == placement.YieldDeleted {
 		return false
@@ -245,19 +249,19 @@ func (s *state) updateRetained(p *past) bool {
 	return true
 }
 
-// versionWith returns the index of the last version that has some data on node, or with "" on any. It
-// returns -1 if there is none.
-func (p *past) versionWith(data string, node placement.NodeID) int {
+// versionWith returns the index of the last version with the given data ID and a copy on the node, or -1.
+// An empty node matches any version with that ID.
+func (p *chainPast) versionWith(data string, node placement.NodeID) int {
 	for i, v := range slices.Backward(p.versions) {
-		if v.Data == data && (node == "" || v.on(node) >= 0) {
+		if v.Data == data && (node == "" || v.indexOn(node) >= 0) {
 			return i
 		}
 	}
 	return -1
 }
 
-// KeptData returns the version of a chain with acks to which the copy of some data on node belongs, or nil.
-// With node "", it returns any version with that data. The caller must not change it.
+// KeptData returns a database's kept version with the given data ID and a copy on the node, or nil. An
+// empty node matches any version with that ID. The caller must not change the result.
 func (v *View) KeptData(node placement.NodeID, chain placement.ChainID, data string) *Version {
 	p := v.past.of(chain)
 	if i := p.versionWith(data, node); i >= 0 && data != "" {
@@ -266,12 +270,12 @@ func (v *View) KeptData(node placement.NodeID, chain placement.ChainID, data str
 	return nil
 }
 
-// ReleasedData reports whether node must delete its copy of some data of a chain with acks, because it was
-// purged, or its version has ended.
+// ReleasedData reports whether the node must delete its database copy with the given data ID, because the
+// copy was purged or its version has ended.
 func (v *View) ReleasedData(node placement.NodeID, chain placement.ChainID, data string) bool {
-	return v.unlisted.released(node, chain, data)
+	return v.unlisted.isReleased(node, chain, data)
 }
 
-func (u unlistedCopies) released(node placement.NodeID, chain placement.ChainID, data string) bool {
-	return slices.ContainsFunc(u.on(node, chain), func(s UnlistedCopy) bool { return s.Data == data && s.released() })
+func (u unlistedCopies) isReleased(node placement.NodeID, chain placement.ChainID, data string) bool {
+	return slices.ContainsFunc(u.on(node, chain), func(s UnlistedCopy) bool { return s.Data == data && s.isReleased() })
 }

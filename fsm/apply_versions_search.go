@@ -10,7 +10,8 @@ import (
 // When an operator gives up the last copy of a chain's current content, all nodes list their
 // copies, and the chain goes back to the newest version among them (docs/internals/rules.md#s30).
 
-// beginSearch starts that for c. It reports false if no other node keeps versions.
+// beginSearch starts the search for a surviving version of a chain. It returns false if the chain has no
+// content hash, or if no other node keeps versions.
 func (t *tx) beginSearch(c *placement.Chain, removed placement.NodeID) bool {
 	possible := false
 	t.nodes.Scan(func(id placement.NodeID, _ *placement.Node) bool {
@@ -20,10 +21,10 @@ func (t *tx) beginSearch(c *placement.Chain, removed placement.NodeID) bool {
 	if !possible || c.SHA256() == "" {
 		return false
 	}
-	if p := t.past.edit(c.ID); p.search == 0 {
-		p.search = t.rev + 1
+	if p := t.past.edit(c.ID); p.searchSince == 0 {
+		p.searchSince = t.rev + 1
 		t.putPast(p)
-		t.past.Survey = p.search
+		t.past.Survey = p.searchSince
 	}
 	return true
 }
@@ -33,12 +34,12 @@ func (t *tx) finishSearches() {
 	if t.past.undecided.Len() == 0 || !mayEndSearch(t.op.Body) {
 		return
 	}
-	v := t.live()
+	v := t.liveView()
 	if len(awaitedByAll(&v, t.past.Survey)) > 0 {
 		return
 	}
 	for _, id := range mapOf(t.past.undecided).Keys() {
-		if c := t.chain(id); c != nil && t.past.of(id).search != 0 {
+		if c := t.chain(id); c != nil && t.past.of(id).searchSince != 0 {
 			t.finishSearch(t.past.edit(id), c)
 		}
 	}
@@ -59,7 +60,7 @@ func mayEndSearch(op Body) bool {
 func awaitedByAll(v *placement.View, since placement.Revision) []placement.NodeID {
 	var nodes []placement.NodeID
 	v.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
-		if contains(v.RestoreGuard, id) || n.EmptyReady() && reachable(n.State) && n.Surveyed < since {
+		if contains(v.RestoreGuard, id) || n.EmptyReady() && mayBeRunning(n.State) && n.Surveyed < since {
 			nodes = append(nodes, id)
 		}
 		return true
@@ -68,7 +69,7 @@ func awaitedByAll(v *placement.View, since placement.Revision) []placement.NodeI
 }
 
 // awaitedFor returns the unreachable nodes that a search waits for, because they had some version of c.
-func awaitedFor(v *placement.View, p *past, c *placement.Chain, unlisted unlistedCopies) []placement.NodeID {
+func awaitedFor(v *placement.View, p *chainPast, c *placement.Chain, unlisted unlistedCopies) []placement.NodeID {
 	var nodes []placement.NodeID
 	for _, h := range c.Holders {
 		if h.Phase != placement.Pulling || h.SHA256 != "" {
@@ -87,7 +88,9 @@ func awaitedFor(v *placement.View, p *past, c *placement.Chain, unlisted unliste
 			}
 		}
 	}
-	return slices.DeleteFunc(nodes, func(id placement.NodeID) bool { return !v.Node(id).EmptyReady() || v.Node(id).Surveyed >= p.search })
+	return slices.DeleteFunc(nodes, func(id placement.NodeID) bool {
+		return !v.Node(id).EmptyReady() || v.Node(id).Surveyed >= p.searchSince
+	})
 }
 
 // Search reports whether a chain has lost its current content and has taken no other version yet.
@@ -95,7 +98,7 @@ func awaitedFor(v *placement.View, p *past, c *placement.Chain, unlisted unliste
 // choose among [View.Versions].
 func (v *View) Search(id placement.ChainID) (awaited []placement.NodeID, searching bool) {
 	p, c := v.past.of(id), v.Chain(id)
-	if p.search == 0 || c == nil {
+	if p.searchSince == 0 || c == nil {
 		return nil, false
 	}
 	awaited = append(awaitedByAll(&v.View, v.past.Survey), awaitedFor(&v.View, &p, c, v.unlisted)...)
@@ -103,16 +106,16 @@ func (v *View) Search(id placement.ChainID) (awaited []placement.NodeID, searchi
 	return slices.Compact(awaited), true
 }
 
-func (t *tx) finishSearch(p *past, c *placement.Chain) {
-	v := t.live()
+func (t *tx) finishSearch(p *chainPast, c *placement.Chain) {
+	v := t.liveView()
 	inState := func(states ...VersionState) []Version {
 		other := func(x Version) bool { return x.Data != "" || x.isAwaited() || !slices.Contains(states, x.State) }
 		return slices.DeleteFunc(slices.Clone(p.versions), other)
 	}
 	found, current := inState(VersionFound, VersionReplaced), p.index(c.SHA256())
-	switch best := newest(found); {
+	switch best := newestVersion(found); {
 	case v.LiveCount(c) > 0 || current >= 0 && len(p.versions[current].Copies) > 0: // it was not the last copy after all
-		t.endSearch(p, VersionCopy{Order: committed(c.Content.Version), Epoch: placement.Epoch(c.Content.Version)})
+		t.endSearch(p, VersionCopy{Order: orderOfVersion(c.Content.Version), Epoch: placement.Epoch(c.Content.Version)})
 		if v.LiveCount(c) == 0 {
 			next := c.Clone()
 			t.switchTo(p, next, p.versions[current])
@@ -134,21 +137,23 @@ func (t *tx) finishSearch(p *past, c *placement.Chain) {
 	t.putPast(p)
 }
 
-// endSearch ends the search of a chain that goes on from a version, or from nothing.
-func (t *tx) endSearch(p *past, from VersionCopy) {
-	t.settleVersions(p)
-	p.addGap(gapAfter(from, p.search))
-	p.search = 0
+// endSearch ends a chain's search. from is a copy of the version that the chain continues with, or zero if
+// there is none.
+func (t *tx) endSearch(p *chainPast, from VersionCopy) {
+	t.startExpiries(p)
+	p.addGap(gapAfter(from, p.searchSince))
+	p.searchSince = 0
 }
 
-// settleVersions lets all versions of a chain expire, because it has been decided what it goes on with.
-func (t *tx) settleVersions(p *past) {
+// startExpiries gives all of a chain's versions an expiry, once it is decided which content the chain
+// continues with.
+func (t *tx) startExpiries(p *chainPast) {
 	for i := range p.versions {
-		t.settle(&p.versions[i])
+		t.startExpiry(&p.versions[i])
 	}
 }
 
-func (t *tx) settle(v *Version) {
+func (t *tx) startExpiry(v *Version) {
 	if v.State == VersionFound {
 		v.State = VersionReplaced
 	}
@@ -158,20 +163,20 @@ func (t *tx) settle(v *Version) {
 }
 
 // recoverTo makes v the content of a chain without an operator's order, and says so in the audit.
-func (t *tx) recoverTo(p *past, old *placement.Chain, v Version, act, why string) {
+func (t *tx) recoverTo(p *chainPast, old *placement.Chain, v Version, act, why string) {
 	c := old.Clone()
 	t.switchTo(p, c, v)
-	p.chosen = c.Content.Version
+	p.autoChosen = c.Content.Version
 	t.putChain(c)
 	t.recordRecovery(act, why, old, c)
 }
 
-// beginEmpty lets a chain of which no disk has any version start again.
-func (t *tx) beginEmpty(p *past, old *placement.Chain) {
+// beginEmpty restarts a chain as empty, because no disk has any version of it.
+func (t *tx) beginEmpty(p *chainPast, old *placement.Chain) {
 	c := old.Clone()
 	t.forgetContent(c)
 	t.fenceOwner(p)
-	p.chosen = t.rev
+	p.autoChosen = t.rev
 	t.putChain(c)
 	t.recordRecovery("begin-empty", "the last copy of its content was removed, and no other node has a version", old, c)
 }
@@ -179,17 +184,17 @@ func (t *tx) beginEmpty(p *past, old *placement.Chain) {
 // recordRecovery adds an act of the cluster itself to the audit.
 func (t *tx) recordRecovery(act, why string, old, c *placement.Chain) {
 	var d difference
-	d.contents(old, c)
+	d.addContents(old, c)
 	t.noteAct(Act{
 		Revision: t.nextRevision(), Actor: "recovery", Reason: why, Act: act, Target: string(c.ID),
 		Before: d.before.String(), After: d.after.String(), At: t.now, Wall: t.batch.Wall,
 	})
 }
 
-// contents adds the contents of two states of a chain. The beginning of a hash is enough to name a
-// version.
-func (d *difference) contents(before, after *placement.Chain) {
-	add := func(f *fields, c *placement.Chain) {
+// addContents adds a chain's content hash and size, before and after a change. A prefix of the hash is
+// enough to name a version.
+func (d *difference) addContents(before, after *placement.Chain) {
+	add := func(f *jsonObject, c *placement.Chain) {
 		if c.Content == nil {
 			f.add("content", "null")
 			return

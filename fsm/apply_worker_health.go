@@ -7,16 +7,17 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// The operations of this file are of [placement.PoolSettingsLevel].
+// The operations of this file need [placement.PoolSettingsLevel].
 
-// ResizeWorker changes how much a worker takes. Zero values are the defaults.
+// ResizeWorker changes a worker's weight and its limit on chains. Zero values are the defaults.
 type ResizeWorker struct {
 	Session   placement.Incarnation `cbor:"1,keyasint"`
 	Weight    int64                 `cbor:"2,keyasint,omitempty"` // in millionths
 	ChainsMax int                   `cbor:"3,keyasint,omitempty"`
 }
 
-// SetWorkerCondition gives a worker a condition, which begins anew. With Why "", it ends the condition.
+// SetWorkerCondition sets a condition of a worker, and resets the condition's start time. An empty Why ends
+// the condition.
 type SetWorkerCondition struct {
 	Session placement.Incarnation   `cbor:"1,keyasint"`
 	Kind    placement.ConditionKind `cbor:"2,keyasint"`
@@ -39,8 +40,8 @@ type EvictWorker struct {
 	Session placement.Incarnation `cbor:"2,keyasint"`
 }
 
-// RegrantChains gives a worker new tokens for the chains that it had to stop because no server renewed
-// its lease. It keeps them as if it had not stopped, also if it could get no new ones.
+// RegrantChains gives a worker new tokens for the chains that it had to stop because no server renewed its
+// lease. The worker keeps these chains even if it is not eligible for new ones.
 type RegrantChains struct {
 	Session placement.Incarnation `cbor:"1,keyasint"`
 	Items   []Ownership           `cbor:"2,keyasint"`
@@ -52,15 +53,16 @@ func (*SetWorkerEligibility) kind() opKind { return opSetWorkerEligibility }
 func (*EvictWorker) kind() opKind          { return opEvictWorker }
 func (*RegrantChains) kind() opKind        { return opRegrantChains }
 
-// KindWorkerCondition is the kind of a record in the history that says that a condition of the worker To
-// has begun: its reason has the kind and the cause. With no detail, the condition has ended.
+// KindWorkerCondition is the kind of history record for a change of a worker's condition. Decision.To is
+// the worker, Reason.Name the condition, and Reason.Detail its cause. An empty detail means that the
+// condition has ended.
 const KindWorkerCondition placement.Kind = "worker-condition"
 
 // editWorker returns a writable copy of a session, or else nil and the refusal.
 func (t *tx) editWorker(session placement.Incarnation) (*placement.Worker, Result) {
 	switch w := t.worker(session); {
 	case t.level < placement.PoolSettingsLevel:
-		return nil, t.tooEarly("worker")
+		return nil, t.needsUpgrade("worker")
 	case w == nil:
 		return nil, unknownSession(session)
 	default:
@@ -68,11 +70,11 @@ func (t *tx) editWorker(session placement.Incarnation) (*placement.Worker, Resul
 	}
 }
 
-// putWorker stores a change of a session that leaves its list as it is.
+// putWorker stores a change of a session that does not affect the worker's list of chains.
 func (t *tx) putWorker(w *placement.Worker) {
 	t.dropWorker(t.worker(w.ID))
 	t.addWorker(w)
-	t.changed(Change{Revision: t.nextRevision(), Kind: ChangeWorker, ID: string(w.Node()), Pool: w.Pool})
+	t.noteChange(Change{Revision: t.nextRevision(), Kind: ChangeWorker, ID: string(w.Node()), Pool: w.Pool})
 }
 
 func (t *tx) resizeWorker(b *ResizeWorker) Result {
@@ -116,11 +118,11 @@ func (t *tx) setWorkerCondition(b *SetWorkerCondition) Result {
 }
 
 func (t *tx) setWorkerEligibility(b *SetWorkerEligibility) Result {
-	p, refusal := t.openPool(b.Pool)
+	p, refusal := t.activePool(b.Pool)
 	hold := b.Eligibility
 	switch {
 	case t.level < placement.PoolSettingsLevel:
-		return t.tooEarly("worker")
+		return t.needsUpgrade("worker")
 	case p == nil:
 		return refusal
 	case hold != placement.Eligible && hold != placement.Cordoned && hold != placement.Draining:
@@ -131,18 +133,19 @@ func (t *tx) setWorkerEligibility(b *SetWorkerEligibility) Result {
 		hold = ""
 	}
 	if b.Name != "" {
-		return t.holdName(p, b.Name, hold)
+		return t.setNameHold(p, b.Name, hold)
 	}
 	w := t.worker(b.Session)
 	if w == nil || w.Pool != p.ID {
 		return unknownSession(b.Session)
 	}
-	t.hold(w, hold)
+	t.setWorkerHold(w, hold)
 	return Result{}
 }
 
-// holdName sets the eligibility of a name, and of the sessions that have it. "" ends their holds.
-func (t *tx) holdName(old *placement.Pool, name string, hold placement.Eligibility) Result {
+// setNameHold cordons or drains all current and future workers with a name. An empty hold makes them
+// eligible again.
+func (t *tx) setNameHold(old *placement.Pool, name string, hold placement.Eligibility) Result {
 	if err := placement.CheckText("name", name); err != nil {
 		return refuse(placement.Invalid, "%v", err)
 	}
@@ -158,13 +161,13 @@ func (t *tx) holdName(old *placement.Pool, name string, hold placement.Eligibili
 	}
 	for _, id := range mapOf(t.pools.membersOf(old.ID).workers).Keys() {
 		if w := t.worker(id); w.Name == name {
-			t.hold(w, hold)
+			t.setWorkerHold(w, hold)
 		}
 	}
 	return Result{}
 }
 
-func (t *tx) hold(old *placement.Worker, hold placement.Eligibility) {
+func (t *tx) setWorkerHold(old *placement.Worker, hold placement.Eligibility) {
 	if old.Eligibility != hold {
 		w := *old
 		w.Eligibility = hold
@@ -180,11 +183,11 @@ func (t *tx) evictWorker(b *EvictWorker) Result {
 	case w.Pool != b.Pool:
 		return unknownSession(b.Session)
 	}
-	t.stop(w)
+	t.beginStop(w)
 	for _, o := range t.owners.ownedBy(w.Node(), w.ID) {
 		t.revoke(o, placement.Reason{Name: placement.ReasonEvicted, Detail: t.op.Reason})
 	}
-	t.settleWorkers() // so that the audit sees a change, also if it owned nothing
+	t.flushWorkers() // advances the revision for the audit log, even if the worker owned nothing
 	return Result{}
 }
 
@@ -213,10 +216,10 @@ func (t *tx) regrantChains(b *RegrantChains) Result {
 		}
 		why := placement.Reason{Name: placement.ReasonLeaseLapsed}
 		vacant := t.vacate(o, placement.KindRelease, why, false)
-		if vacant != nil && o.Yielding == "" { // so the worker does not stop
+		if vacant != nil && o.Yielding == "" { // a stopping worker is yielding all its chains
 			t.setWorkerOwner(o.Chain, w, placement.Reason{Name: placement.ReasonRegranted}, vacant)
 		}
-		t.ownerChanged(o.Chain)
+		t.notifyOwnerChange(o.Chain)
 		return placement.Accepted
 	})
 }

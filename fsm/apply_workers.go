@@ -7,11 +7,11 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// KindWorker is the kind of a record in the history that says that a session has begun or ended. To is
-// the worker, Source its name, and the detail has its name and address.
+// KindWorker is the kind of history record for the start or end of a session. Decision.To is the worker,
+// Decision.Source its name, and the reason's detail has its name and address.
 const KindWorker placement.Kind = "worker"
 
-// workerBackoffsMax is how many workers a chain remembers to have given it up.
+// workerBackoffsMax limits a chain's backoffs from workers that have given the chain up.
 const workerBackoffsMax = 8
 
 func unknownSession(id placement.Incarnation) Result {
@@ -22,7 +22,7 @@ func (t *tx) joinPool(b *JoinPool) Result {
 	if id, ok := t.pools.sessions.Get(sessionKey(b.Pool, b.Process)); ok {
 		return Result{Incarnation: id}
 	}
-	p, refusal := t.openPool(b.Pool)
+	p, refusal := t.activePool(b.Pool)
 	if p == nil {
 		return refusal
 	}
@@ -35,7 +35,7 @@ func (t *tx) joinPool(b *JoinPool) Result {
 		w.Conditions = []placement.Condition{{Kind: placement.WorkerNotReady, Why: b.NotReady, Since: t.now}}
 	}
 	if (b.Weight != 0 || b.ChainsMax != 0 || b.NotReady != "") && t.level < placement.PoolSettingsLevel {
-		return t.tooEarly("weight, chains_max, ready")
+		return t.needsUpgrade("weight, chains_max, ready")
 	}
 	if err := w.Check(); err != nil {
 		return refuse(placement.Invalid, "%v", err)
@@ -46,13 +46,13 @@ func (t *tx) joinPool(b *JoinPool) Result {
 	w.Revision = t.nextRevision()
 	w.ID = placement.Incarnation(w.Revision)
 	t.addWorker(w)
-	t.changed(Change{Revision: w.Revision, Kind: ChangeWorker, ID: string(w.Node()), Pool: w.Pool})
-	t.entry.worker(w, placement.ReasonJoined, w.Revision)
+	t.noteChange(Change{Revision: w.Revision, Kind: ChangeWorker, ID: string(w.Node()), Pool: w.Pool})
+	t.entry.noteWorker(w, placement.ReasonJoined, w.Revision)
 	return Result{Incarnation: w.ID, Created: true}
 }
 
-// worker records that a session has begun or ended. e may be nil.
-func (e *Entry) worker(w *placement.Worker, why placement.ReasonName, at placement.Revision) {
+// noteWorker records that a session has begun or ended. e may be nil.
+func (e *Entry) noteWorker(w *placement.Worker, why placement.ReasonName, at placement.Revision) {
 	if e == nil {
 		return
 	}
@@ -69,23 +69,24 @@ func (t *tx) stopWorker(b *StopWorker) Result {
 	if w == nil {
 		return unknownSession(b.Session)
 	}
-	t.stop(w)
+	t.beginStop(w)
 	return Result{}
 }
 
-// stop asks a worker for all its chains. If it has none, its session ends with the operation.
-func (t *tx) stop(old *placement.Worker) {
+// beginStop asks a worker to give back all its chains. If it owns none, its session ends with the current
+// operation.
+func (t *tx) beginStop(old *placement.Worker) {
 	if old.Stopping {
 		return
 	}
 	w := *old
 	w.Stopping = true
 	t.pools.workers.Set(w.ID, &w)
-	t.touched = append(t.touched, touch{w.ID, true})
+	t.touched = append(t.touched, workerChange{w.ID, true})
 	for _, o := range t.owners.ownedBy(w.Node(), w.ID) {
 		if o.Yielding == "" {
-			t.yield(o, "", placement.YieldLeaving)
-			t.ownerChanged(o.Chain)
+			t.askToYield(o, "", placement.YieldLeaving)
+			t.notifyOwnerChange(o.Chain)
 		}
 	}
 }
@@ -95,43 +96,43 @@ func (t *tx) endSession(w *placement.Worker, why placement.ReasonName) {
 	node := w.Node()
 	t.endLease(node, w.ID, placement.Reason{Name: why})
 	t.dropWorker(w)
-	t.changed(Change{Revision: t.nextRevision(), Kind: ChangeWorker, ID: string(node), Deleted: true, Pool: w.Pool})
-	t.entry.worker(w, why, t.rev)
+	t.noteChange(Change{Revision: t.nextRevision(), Kind: ChangeWorker, ID: string(node), Deleted: true, Pool: w.Pool})
+	t.entry.noteWorker(w, why, t.rev)
 	if t.pools.membersOf(w.Pool).workers.Len() == 0 {
 		t.setStarting(w.Pool, true)
 	}
 	t.finishDeletion(w.Pool)
 }
 
-// touch says that the present operation has changed what a worker owns.
-type touch struct {
-	session placement.Incarnation
-	listed  bool // the worker's list has changed; a revoked chain is not on it
+// workerChange says that the current operation has changed what a worker owns.
+type workerChange struct {
+	session     placement.Incarnation
+	listChanged bool // the worker's list of chains, which omits revoked ones, has changed
 }
 
 // touchWorker notes a change of an ownership, if it is that of a worker.
 func (t *tx) touchWorker(o *placement.Owner) {
 	if o.Pool != "" {
-		t.touched = append(t.touched, touch{o.Incarnation, !o.Revoked})
+		t.touched = append(t.touched, workerChange{o.Incarnation, !o.Revoked})
 	}
 }
 
-// settleWorkers ends an operation. Each worker whose list has changed gets one new revision, and the
-// session of a stopping one ends if it owns nothing.
-func (t *tx) settleWorkers() {
+// flushWorkers runs at the end of an operation. Each worker whose list of chains has changed gets one new
+// revision. The session of a stopping worker ends if the worker owns nothing.
+func (t *tx) flushWorkers() {
 	list := t.touched
-	slices.SortStableFunc(list, func(a, b touch) int { return cmp.Compare(a.session, b.session) })
+	slices.SortStableFunc(list, func(a, b workerChange) int { return cmp.Compare(a.session, b.session) })
 	listed := false
 	for i, x := range list {
-		if listed = listed || x.listed; i+1 == len(list) || list[i+1].session != x.session {
-			t.settleWorker(t.worker(x.session), listed)
+		if listed = listed || x.listChanged; i+1 == len(list) || list[i+1].session != x.session {
+			t.flushWorker(t.worker(x.session), listed)
 			listed = false
 		}
 	}
 	t.touched = list[:0]
 }
 
-func (t *tx) settleWorker(old *placement.Worker, listed bool) {
+func (t *tx) flushWorker(old *placement.Worker, listed bool) {
 	if old == nil {
 		return // its lease has expired
 	}
@@ -148,12 +149,12 @@ func (t *tx) settleWorker(old *placement.Worker, listed bool) {
 		if !owns {
 			lease.Node = w.Node()
 		}
-		t.changed(Change{Revision: w.Revision, Kind: ChangeWorker, ID: string(lease.Node), Pool: w.Pool})
+		t.noteChange(Change{Revision: w.Revision, Kind: ChangeWorker, ID: string(lease.Node), Pool: w.Pool})
 	}
 }
 
 func (t *tx) grantChains(b *GrantChains) Result {
-	v, why := t.live(), placement.Reason{Name: placement.ReasonChosen, Detail: t.op.Reason}
+	v, why := t.liveView(), placement.Reason{Name: placement.ReasonChosen, Detail: t.op.Reason}
 	return eachItem("chains", b.Items, func(x Grant) placement.Code {
 		c, o, w := t.chain(x.Chain), t.owners.of(x.Chain), t.worker(x.To)
 		switch {
@@ -165,7 +166,7 @@ func (t *tx) grantChains(b *GrantChains) Result {
 		verdict := v.MayGrant(c, w)
 		if verdict.OK() {
 			t.setWorkerOwner(c.ID, w, why, o)
-			t.ownerChanged(c.ID)
+			t.notifyOwnerChange(c.ID)
 		}
 		return verdict.Code
 	})
@@ -173,7 +174,7 @@ func (t *tx) grantChains(b *GrantChains) Result {
 
 // setWorkerOwner makes a worker the owner of a vacant chain. The caller gives the chain a new revision.
 func (t *tx) setWorkerOwner(id placement.ChainID, w *placement.Worker, why placement.Reason, vacant *placement.Owner) {
-	lease, owns := t.owners.leases.Get(w.ID) // all its chains share one copy of its name
+	lease, owns := t.owners.leases.Get(w.ID) // reuse lease.Node, so that the worker's chains share one string
 	if !owns {
 		lease.Node = w.Node()
 	}
@@ -196,7 +197,7 @@ func (t *tx) releaseChains(b *ReleaseChains) Result {
 	if t.worker(b.Session) == nil {
 		return unknownSession(b.Session)
 	}
-	v := t.live()
+	v := t.liveView()
 	return eachItem("released", b.Items, func(x WorkerRelease) placement.Code {
 		o := t.workerOwner(Ownership{x.Chain, x.Token})
 		if o == nil || o.Incarnation != b.Session {
@@ -216,12 +217,13 @@ func (t *tx) releaseChains(b *ReleaseChains) Result {
 		if next := t.worker(x.To); vacant != nil && next != nil && next.ID != b.Session && v.MayGrant(c, next).OK() {
 			t.setWorkerOwner(c.ID, next, placement.Reason{Name: placement.ReasonSuccessor}, vacant)
 		}
-		t.ownerChanged(o.Chain)
+		t.notifyOwnerChange(o.Chain)
 		return placement.Accepted
 	})
 }
 
-// workerOwner returns that ownership if a worker has it, and else nil.
+// workerOwner returns the chain's owner record if a worker owns the chain with the given token, and else
+// nil.
 func (t *tx) workerOwner(x Ownership) *placement.Owner {
 	if o := t.owners.of(x.Chain); !o.Vacant() && o.Pool != "" && o.Token == x.Token {
 		return o
@@ -229,7 +231,8 @@ func (t *tx) workerOwner(x Ownership) *placement.Owner {
 	return nil
 }
 
-// revokeChains is the first step against a worker that does not yield (docs/internals/rules.md#w3).
+// revokeChains withdraws chains from workers that have not given them back in time
+// (docs/internals/rules.md#w3). freeChains follows one lease duration later.
 func (t *tx) revokeChains(b *RevokeChains) Result {
 	return eachItem("chains", b.Items, func(x Ownership) placement.Code {
 		switch o := t.workerOwner(x); {
@@ -244,7 +247,8 @@ func (t *tx) revokeChains(b *RevokeChains) Result {
 	})
 }
 
-// revoke takes a chain that its owner must yield off its list, unless that has been done.
+// revoke removes a chain from its worker's list of chains, unless it is revoked already. The worker remains
+// the recorded owner.
 func (t *tx) revoke(o *placement.Owner, why placement.Reason) {
 	if o.Revoked {
 		return
@@ -256,7 +260,8 @@ func (t *tx) revoke(o *placement.Owner, why placement.Reason) {
 	t.putOwner(&next)
 }
 
-// freeChains is the second step. Other workers are then preferred, as if this one had given up.
+// freeChains makes revoked chains vacant. Each chain then prefers other workers, as if its owner had given
+// it up.
 func (t *tx) freeChains(b *FreeChains) Result {
 	return eachItem("chains", b.Items, func(x Ownership) placement.Code {
 		switch o := t.workerOwner(x); {
@@ -265,18 +270,18 @@ func (t *tx) freeChains(b *FreeChains) Result {
 		case !o.Revoked:
 			return placement.StaleDecision
 		default:
-			t.free(o, placement.KindExpire, placement.Reason{Name: placement.ReasonRevoked}, true)
+			t.freeChain(o, placement.KindExpire, placement.Reason{Name: placement.ReasonRevoked}, true)
 			return placement.Accepted
 		}
 	})
 }
 
-// handOverInPool asks the worker that owns c to give it back. With to "", the leader chooses the next
-// owner at the release. The caller gives the chain a new revision.
+// handOverInPool asks the worker that owns a chain to give it back. If no successor is given, the leader
+// chooses one at the release. The caller gives the chain a new revision.
 func (t *tx) handOverInPool(c *placement.Chain, to placement.NodeID, cause placement.YieldCause) placement.Verdict {
-	o, v := t.owners.of(c.ID), t.live()
+	o, v := t.owners.of(c.ID), t.liveView()
 	if w := v.WorkerAt(to); w != nil {
-		to = w.Node() // in its usual spelling
+		to = w.Node() // the canonical form of the id
 	}
 	switch {
 	case cause != placement.YieldOperator && cause != placement.YieldBalance && t.level < placement.PoolSettingsLevel:
@@ -294,7 +299,7 @@ func (t *tx) handOverInPool(c *placement.Chain, to placement.NodeID, cause place
 	case !t.hasOtherWorker(o):
 		return placement.Refuse(placement.IneligibleTarget, "pool %s has no other worker that can own chain %s", o.Pool, c.ID)
 	}
-	t.yield(o, to, cause)
+	t.askToYield(o, to, cause)
 	return placement.Verdict{}
 }
 

@@ -13,14 +13,15 @@ import (
 // ActsMax and ActBytesMax limit the acts that the replicated state keeps: each snapshot has
 // them.
 const (
+	// ActsMax and ActBytesMax limit the audit log in the replicated state, because every snapshot includes it.
 	ActsMax     = 10_000
 	ActBytesMax = 16 << 20
 )
 
-// actChainsMax is how many chains the act of a bulk operation describes.
+// actChainsMax is how many chains the audit record of a bulk operation describes.
 const actChainsMax = 10
 
-// Act is a change that a client of the API made: who changed what, and why.
+// Act is a record of the audit log: who changed what, and why.
 //
 // Some acts are not named after their command. "backup restore" leaves restore-snapshot, or with --chain
 // restore-chain and replace-content. "raft recover" leaves recover-cluster, and "node drain" set-eligibility.
@@ -40,11 +41,11 @@ type Act struct {
 // Acts calls visit for each act before that revision (0 = all), newest first, until visit
 // returns false. Clusters below feature level 3 keep none.
 func (v *View) Acts(before placement.Revision, visit func(*Act) bool) {
-	v.acts.newest(before, visit)
+	v.acts.descend(before, visit)
 }
 
-// subject is what an operation may change, as it was before.
-type subject struct {
+// auditSubject holds the objects that an operation may change, as they were before the operation.
+type auditSubject struct {
 	revision placement.Revision
 	cluster  placement.View
 	node     *placement.Node
@@ -53,11 +54,11 @@ type subject struct {
 	chains   []*placement.Chain // one for each id; nil = none
 }
 
-// fromClient reports whether a client of the API sent the operation. Nodes, the leader and
-// the scheduler send no key. Uploads are left out: a busy program would soon replace all
-// other acts. So are a plan, whose parts are acts, and a join, whose process must not be shown.
-// Pushed scores record their few acts themselves.
-func (op *Op) fromClient() bool {
+// isAudited reports whether the operation gets a record in the audit log. Only requests of API clients do,
+// and only they have an idempotency key. There are four exceptions. Uploads would soon crowd out all other
+// records. A plan records each of its parts. A worker's join has a process id that must not be shown.
+// Pushed scores write their few records themselves.
+func (op *Op) isAudited() bool {
 	switch op.Body.(type) {
 	case *CommitContent, *ApplyPlan, *JoinPool, *PutScores, *RenewScores, *ClearScores:
 		return false
@@ -65,20 +66,20 @@ func (op *Op) fromClient() bool {
 	return op.Request.Key != ""
 }
 
-// named returns the field of an operation with that name, or "".
-func named(body reflect.Value, field string) string {
+// stringField returns the field of an operation with that name, or "".
+func stringField(body reflect.Value, field string) string {
 	if v := body.FieldByName(field); v.IsValid() && v.Kind() == reflect.String {
 		return v.String()
 	}
 	return ""
 }
 
-// subject returns what the present operation names.
-func (t *tx) subject() subject {
+// captureSubject returns the node, pool and chains that the current operation names.
+func (t *tx) captureSubject() auditSubject {
 	body := reflect.ValueOf(t.op.Body).Elem()
-	s := subject{revision: t.rev, cluster: t.live(), node: t.node(placement.NodeID(named(body, "Node")))}
-	s.pool = t.pool(placement.PoolID(named(body, "Pool")))
-	if id := named(body, "Chain"); id != "" {
+	s := auditSubject{revision: t.rev, cluster: t.liveView(), node: t.node(placement.NodeID(stringField(body, "Node")))}
+	s.pool = t.pool(placement.PoolID(stringField(body, "Pool")))
+	if id := stringField(body, "Chain"); id != "" {
 		s.ids = []placement.ChainID{placement.ChainID(id)}
 	}
 	if many, ok := t.op.Body.(*PutChains); ok {
@@ -92,8 +93,8 @@ func (t *tx) subject() subject {
 	return s
 }
 
-// recordAct adds the present operation to the history of acts if it has changed something.
-func (t *tx) recordAct(old *subject) {
+// recordAct adds the current operation to the audit log if it has changed something.
+func (t *tx) recordAct(old *auditSubject) {
 	if t.rev == old.revision {
 		return
 	}
@@ -113,7 +114,7 @@ func (t *tx) recordAct(old *subject) {
 	t.noteAct(a)
 }
 
-// noteAct adds an act to the state and to the history of the entry.
+// noteAct adds an audit record to the state and to the current [Entry].
 func (t *tx) noteAct(a Act) {
 	if t.level >= feature.Audit {
 		t.addAct(a)
@@ -139,7 +140,7 @@ func (a *Act) size() int {
 
 // describe says what an operation about one chain, one node or the cluster has changed. If
 // it has only asked for something, such as a move, After has the request.
-func (t *tx) describe(a *Act, old *subject, body reflect.Value) {
+func (t *tx) describe(a *Act, old *auditSubject, body reflect.Value) {
 	var d difference
 	switch h, handsOver := t.op.Body.(*HandOver); {
 	case handsOver:
@@ -148,26 +149,26 @@ func (t *tx) describe(a *Act, old *subject, body reflect.Value) {
 		d.after.add("owner", fieldValue("To", reflect.ValueOf(h.To)))
 	case len(old.ids) > 0:
 		a.Target = string(old.ids[0])
-		differ(&d, old.chains[0], t.chain(old.ids[0]))
+		addDiff(&d, old.chains[0], t.chain(old.ids[0]))
 		switch t.op.Body.(type) {
 		case *RevertChain, *ReplaceContent:
 			if old.chains[0].Spec.Acks == nil { // else the request names the version
-				d.contents(old.chains[0], t.chain(old.ids[0]))
+				d.addContents(old.chains[0], t.chain(old.ids[0]))
 			}
 		}
-	case named(body, "Node") != "":
-		a.Target = named(body, "Node")
-		differ(&d, old.node, t.node(placement.NodeID(a.Target)))
-	case named(body, "Pool") != "":
-		a.Target = named(body, "Pool")
+	case stringField(body, "Node") != "":
+		a.Target = stringField(body, "Node")
+		addDiff(&d, old.node, t.node(placement.NodeID(a.Target)))
+	case stringField(body, "Pool") != "":
+		a.Target = stringField(body, "Pool")
 		p := t.pool(placement.PoolID(a.Target))
 		if p != nil && p.Deleted {
 			p = nil
 		}
-		differ(&d, old.pool, p)
+		addDiff(&d, old.pool, p)
 	default:
-		present := t.live()
-		differ(&d, &old.cluster, &present)
+		present := t.liveView()
+		addDiff(&d, &old.cluster, &present)
 	}
 	if d.before.text.Len()+d.after.text.Len() == 0 {
 		for i := range body.NumField() {
@@ -182,8 +183,8 @@ func (t *tx) describe(a *Act, old *subject, body reflect.Value) {
 
 // describeChains describes a bulk operation: the first changed chains by id, and their
 // number. It returns false if none has changed.
-func (t *tx) describeChains(a *Act, old *subject) bool {
-	var before, after fields
+func (t *tx) describeChains(a *Act, old *auditSubject) bool {
+	var before, after jsonObject
 	changed := 0
 	for i, id := range old.ids {
 		c := t.chain(id)
@@ -194,7 +195,7 @@ func (t *tx) describeChains(a *Act, old *subject) bool {
 			continue
 		}
 		var d difference
-		differ(&d, old.chains[i], c)
+		addDiff(&d, old.chains[i], c)
 		if old.chains[i] != nil {
 			before.add(string(id), d.before.String())
 		}

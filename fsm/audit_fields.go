@@ -17,10 +17,10 @@ import (
 // of the replicated state.
 const fieldBytesMax = 1024
 
-// fields is a JSON object under construction. The empty object is "{}".
-type fields struct{ text strings.Builder }
+// jsonObject is a JSON object under construction. The empty object is "{}".
+type jsonObject struct{ text strings.Builder }
 
-func (f *fields) add(name, value string) {
+func (f *jsonObject) add(name, value string) {
 	if len(value) > fieldBytesMax {
 		value = fmt.Sprintf(`"(%d bytes)"`, len(value))
 	}
@@ -32,12 +32,12 @@ func (f *fields) add(name, value string) {
 	f.text.WriteString(value)
 }
 
-func (f *fields) String() string { return "{" + f.text.String() + "}" }
+func (f *jsonObject) String() string { return "{" + f.text.String() + "}" }
 
 // difference has the fields in which two objects differ, with the names that the API uses:
 // MinReady is min_ready. It compares any struct, so a new field of a chain, a node or the
 // cluster appears in the audit by itself.
-type difference struct{ before, after fields }
+type difference struct{ before, after jsonObject }
 
 // compare adds the differences between two structs of the same type. A field that is empty
 // on both sides of a creation or removal is left out.
@@ -49,10 +49,10 @@ func (d *difference) compare(before, after reflect.Value, created, removed bool)
 		}
 		name := before.Type().Field(i).Name
 		if name == "Config" || name == "Spec" || name == "Settings" {
-			d.compare(target(x), target(y), created, removed)
+			d.compare(derefOrZero(x), derefOrZero(y), created, removed)
 			continue
 		}
-		if internalField(before.Type(), name) || reflect.DeepEqual(x.Interface(), y.Interface()) {
+		if isInternalField(before.Type(), name) || reflect.DeepEqual(x.Interface(), y.Interface()) {
 			continue
 		}
 		if !created {
@@ -64,7 +64,8 @@ func (d *difference) compare(before, after reflect.Value, created, removed bool)
 	}
 }
 
-// identical reports whether it is obvious that two fields are equal, as it is for most. It allocates nothing.
+// identical is a fast check, without allocations, for whether two fields are equal. If it returns false,
+// they may still be equal.
 func identical(x, y reflect.Value) bool {
 	switch x.Kind() {
 	case reflect.Slice, reflect.Map, reflect.Interface:
@@ -76,8 +77,8 @@ func identical(x, y reflect.Value) bool {
 	}
 }
 
-// target returns the struct that v is or points to, or an empty one for a nil pointer.
-func target(v reflect.Value) reflect.Value {
+// derefOrZero returns the struct that v is or points to, or an empty one for a nil pointer.
+func derefOrZero(v reflect.Value) reflect.Value {
 	switch {
 	case v.Kind() != reflect.Pointer:
 		return v
@@ -87,8 +88,8 @@ func target(v reflect.Value) reflect.Value {
 	return v.Elem()
 }
 
-// differ adds the differences between two objects, of which one may be nil.
-func differ[T any](d *difference, before, after *T) {
+// addDiff adds the differences between two objects, of which one may be nil.
+func addDiff[T any](d *difference, before, after *T) {
 	if before == after {
 		return
 	}
@@ -102,12 +103,12 @@ func differ[T any](d *difference, before, after *T) {
 	d.compare(reflect.ValueOf(before).Elem(), reflect.ValueOf(after).Elem(), created, removed)
 }
 
-// internalField reports whether a field of a chain, a node or a view says nothing about what
+// isInternalField reports whether a field of a chain, a node or a view says nothing about what
 // an operator did: it is derived, a counter, an identity, or reported by nodes.
-func internalField(of reflect.Type, name string) bool {
+func isInternalField(of reflect.Type, name string) bool {
 	switch name {
 	case "Uses":
-		return of == reflect.TypeFor[placement.View]() // that of a spec is the operator's
+		return of == reflect.TypeFor[placement.View]() // an operator does set Spec.Uses
 	case "ID", "Revision", "Generation", "Index", "Term", "Now", "ConfigGeneration", "OpenMoves", "Forced",
 		"Chains", "Nodes", "Usages", "Held", "Owners", "OwnedBy", "Leases", "LeaseMax", "Loads",
 		"Holders", "Moves", "LastRebalance", "LastConstraint", "ReturnBans", "LastDecision", "EverReady", "Failures",
@@ -157,7 +158,7 @@ func fieldValue(name string, v reflect.Value) string {
 	case placement.Score:
 		return scoreText(x)
 	case placement.Labels:
-		var all fields
+		var all jsonObject
 		for _, l := range x {
 			all.add(l.Key, jsonText(l.Value))
 		}
@@ -165,7 +166,7 @@ func fieldValue(name string, v reflect.Value) string {
 	case placement.Amount:
 		return x.Decimal()
 	case placement.Resources:
-		var all fields
+		var all jsonObject
 		for _, r := range x {
 			all.add(r.Name, r.Amount.Decimal())
 		}
@@ -186,7 +187,7 @@ func fieldValue(name string, v reflect.Value) string {
 		if v.IsZero() {
 			return "null"
 		}
-		var all fields
+		var all jsonObject
 		for i := range v.NumField() {
 			// Replicas with a newer build, which may know more fields, must get the same text.
 			if field := v.Type().Field(i).Name; !v.Field(i).IsZero() {

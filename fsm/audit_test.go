@@ -121,8 +121,8 @@ func TestActsOfRequests(t *testing.T) {
 	}
 }
 
-// The state keeps the newest acts, also in a snapshot and through a restore, and none below
-// level 3, where older builds could not read them.
+// The state keeps the newest acts, also in a snapshot and through a restore, and none below feature level
+// 3, where older builds could not read them.
 func TestActsAreReplicated(t *testing.T) {
 	r := newRig(t, "a")
 	for i := range ActsMax + 5 {
@@ -193,7 +193,7 @@ func TestNamesInActsStay(t *testing.T) {
 		}
 		seen[x] = true
 		for f := range x.Fields() {
-			if !slices.Contains(objects, x) || !internalField(x, f.Name) {
+			if !slices.Contains(objects, x) || !isInternalField(x, f.Name) {
 				names = append(names, fieldName(x.Name())+"."+fieldName(f.Name))
 				add(f.Type)
 			}

@@ -22,7 +22,7 @@ const (
 	KeyMax        = 192
 	DetailMax     = 512 // bytes of a result's detail and of a failure's text
 	HashBytes     = 32  // length of a request's SHA-256
-	entryFrame    = 64  // maximum size of an entry without its operations
+	entryOverhead = 64  // maximum size of an entry without its operations
 )
 
 // codec is the CBOR configuration of log and snapshot.
@@ -32,8 +32,8 @@ type codec struct {
 	lenient cbor.DecMode // skips the fields of later builds
 }
 
-// modes is immutable.
-var modes = newCodec() //nolint:gochecknoglobals // never changes; every function of the codec needs it
+// cborModes holds the CBOR encoder and decoders. It is immutable.
+var cborModes = newCodec() //nolint:gochecknoglobals // never changes; every function of the codec needs it
 
 func newCodec() codec {
 	enc, err := cbor.CoreDetEncOptions().UserBufferEncMode()
@@ -84,8 +84,8 @@ type opRecord struct {
 // Encoded is an encoded operation.
 type Encoded struct{ record []byte }
 
-// encoding is opRecord for encoding, with the body not yet encoded.
-type encoding struct {
+// opToEncode is like opRecord, but with a body that is not encoded yet.
+type opToEncode struct {
 	Kind   opKind `cbor:"1,keyasint"`
 	Actor  string `cbor:"2,keyasint"`
 	Reason string `cbor:"3,keyasint"`
@@ -100,8 +100,8 @@ func (op Op) Encode() (Encoded, error) {
 		return Encoded{}, err
 	}
 	if b, ok := op.Body.(*Decide); ok {
-		w := writer{make([]byte, 0, 256)}
-		w.decide(&op, &b.Decision)
+		w := fastEncoder{make([]byte, 0, 256)}
+		w.writeDecide(&op, &b.Decision)
 		return Encoded{w.data}, nil
 	}
 	data, err := op.encode()
@@ -113,7 +113,7 @@ func (op Op) Encode() (Encoded, error) {
 
 // encode encodes any operation with the general encoder.
 func (op Op) encode() ([]byte, error) {
-	return modes.enc.Marshal(encoding{op.Body.kind(), op.Actor, op.Reason, op.Request.Key, op.Request.Hash, op.Body})
+	return cborModes.enc.Marshal(opToEncode{op.Body.kind(), op.Actor, op.Reason, op.Request.Key, op.Request.Hash, op.Body})
 }
 
 // Size returns how many bytes the operation adds to an entry.
@@ -144,12 +144,12 @@ func EncodeEntry(b Batch, ops []Encoded) ([]byte, error) {
 	if len(ops) > BatchOpsMax {
 		return nil, fmt.Errorf("the batch has %d operations: a log entry holds at most %d", len(ops), BatchOpsMax)
 	}
-	size := entryFrame
+	size := entryOverhead
 	for _, e := range ops {
 		size += len(e.record)
 	}
-	w := writer{append(make([]byte, 0, size), byte(max(b.Level, feature.Base)))}
-	w.batch(&b, ops)
+	w := fastEncoder{append(make([]byte, 0, size), byte(max(b.Level, feature.Base)))}
+	w.writeBatch(&b, ops)
 	if len(w.data) > BatchBytesMax {
 		return nil, fmt.Errorf("the entry has %d bytes, at most %d are allowed", len(w.data), BatchBytesMax)
 	}
@@ -202,7 +202,7 @@ func DecodeBatch(data []byte) (Batch, error) {
 // decodeBatch decodes any batch with the general decoder.
 func decodeBatch(data []byte) (Batch, error) {
 	var rec batchRecord
-	if err := modes.dec.Unmarshal(data, &rec); err != nil {
+	if err := cborModes.dec.Unmarshal(data, &rec); err != nil {
 		return Batch{}, fmt.Errorf("the entry cannot be read: %w", err)
 	}
 	b := Batch{Now: rec.Now, Term: rec.Term, ConfigAt: rec.ConfigAt}
@@ -214,7 +214,7 @@ func decodeBatch(data []byte) (Batch, error) {
 		if body == nil {
 			return Batch{}, fmt.Errorf("operation %d of the entry is of kind %d, which this build does not know; upgrade this node", i, r.Kind)
 		}
-		if err := modes.dec.Unmarshal(r.Body, body); err != nil {
+		if err := cborModes.dec.Unmarshal(r.Body, body); err != nil {
 			return Batch{}, fmt.Errorf("operation %d of the entry cannot be read: %w", i, err)
 		}
 		b.Ops = append(b.Ops, Op{r.Actor, r.Reason, Request{r.Key, r.Hash}, body})

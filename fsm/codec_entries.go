@@ -17,33 +17,33 @@ type entriesRecord struct {
 	Chains  []frameRecord `cbor:"3,keyasint,omitempty"`
 	Nodes   []nodeRecord  `cbor:"4,keyasint,omitempty"`
 	Lineage string        `cbor:"5,keyasint"`
-	// Sources has a word for each decision. Blocks of earlier builds lack it.
+	// Sources has a reference into Words for each decision's Source. Blocks of earlier builds lack it.
 	Sources []byte `cbor:"6,keyasint,omitempty"`
 
-	Outages []outageRecord `cbor:"7,keyasint,omitempty"` // level 12
+	Outages []outageRecord `cbor:"7,keyasint,omitempty"` // since feature level 12
 }
 
-// entryWriter encodes entries. It uses the table and the numbers of a frame.
+// entryWriter encodes entries. It reuses the string table and the varint buffer of a snapshot frame.
 type entryWriter struct {
 	entriesRecord
 	frame
 	chains *frame // the frame being filled
 }
 
-// EncodeEntries encodes entries of one lineage. Of decisions, it keeps what the API shows.
+// EncodeEntries encodes entries of one lineage. It keeps only the fields of a decision that the API shows.
 func EncodeEntries(entries []*Entry) ([]byte, error) {
 	w := entryWriter{frame: *newFrame(), chains: newFrame()}
 	for _, e := range entries {
 		w.Lineage = e.Lineage
-		w.entry(e)
+		w.writeEntry(e)
 	}
-	w.cut()
+	w.flushFrame()
 	w.entriesRecord.Words, w.entriesRecord.Numbers = w.Hashes, w.frame.Numbers
-	return modes.enc.Marshal(&w.entriesRecord)
+	return cborModes.enc.Marshal(&w.entriesRecord)
 }
 
-func (w *entryWriter) entry(e *Entry) {
-	w.number(e.After, uint64(e.Base), e.Index, e.Term, uint64(e.Revision), signed(e.At), signed(wallToMs(e.Wall)),
+func (w *entryWriter) writeEntry(e *Entry) {
+	w.putUints(e.After, uint64(e.Base), e.Index, e.Term, uint64(e.Revision), signed(e.At), signed(wallToMs(e.Wall)),
 		uint64(len(e.Records)), uint64(len(e.Acts)), uint64(len(e.Chains)), uint64(len(e.Nodes)))
 	if o := e.Outage; o != nil {
 		w.Outages = append(w.Outages, outageRecord{e.Index, wallToMs(o.From), wallToMs(o.Until)})
@@ -51,46 +51,46 @@ func (w *entryWriter) entry(e *Entry) {
 	for i := range e.Records {
 		r := &e.Records[i]
 		d := &r.Decision
-		w.number(uint64(r.Revision), signed(d.ScoreFrom-placement.NoScore), signed(d.ScoreTo-placement.NoScore))
-		w.words(string(d.Kind), string(d.Cause), string(d.Chain), string(d.From), string(d.To),
+		w.putUints(uint64(r.Revision), signed(d.ScoreFrom-placement.NoScore), signed(d.ScoreTo-placement.NoScore))
+		w.writeWords(string(d.Kind), string(d.Cause), string(d.Chain), string(d.From), string(d.To),
 			string(d.Reason.Name), d.Reason.Detail, string(r.Verdict), r.Actor)
 		w.Sources = binary.AppendUvarint(w.Sources, tableIndex(string(d.Source), w.hashes, &w.Hashes))
 	}
 	for i := range e.Acts {
 		a := &e.Acts[i]
-		w.number(uint64(a.Revision))
-		w.words(a.Actor, a.Reason, a.Act, a.Target, a.Before, a.After)
+		w.putUints(uint64(a.Revision))
+		w.writeWords(a.Actor, a.Reason, a.Act, a.Target, a.Before, a.After)
 	}
 	for _, c := range e.Chains {
 		if c.Was == nil {
-			w.words(string(c.ID))
+			w.writeWords(string(c.ID))
 			continue
 		}
-		w.number(0)
-		if w.chains.add(c.Was); w.chains.full() {
-			w.cut()
+		w.putUints(0)
+		if w.chains.add(c.Was); w.chains.isFull() {
+			w.flushFrame()
 		}
 	}
 	for _, n := range e.Nodes {
-		w.words(string(n.ID))
+		w.writeWords(string(n.ID))
 		if n.Was == nil {
-			w.number(0)
+			w.putUints(0)
 			continue
 		}
 		w.Nodes = append(w.Nodes, nodeToRecord(n.Was))
-		w.number(1)
+		w.putUints(1)
 	}
 }
 
-// words appends references to words.
-func (w *entryWriter) words(list ...string) {
+// writeWords adds each string to the string table if needed, and appends its index.
+func (w *entryWriter) writeWords(list ...string) {
 	for _, word := range list {
-		w.number(tableIndex(word, w.hashes, &w.Hashes))
+		w.putUints(tableIndex(word, w.hashes, &w.Hashes))
 	}
 }
 
-// cut ends the frame of chains that is being filled.
-func (w *entryWriter) cut() {
+// flushFrame ends the frame of chains that is being filled.
+func (w *entryWriter) flushFrame() {
 	if len(w.chains.IDs) > 0 {
 		w.Chains = append(w.Chains, w.chains.frameRecord)
 		w.chains = newFrame()
@@ -102,15 +102,15 @@ var errEntries = errors.New("a block of the history cannot be read")
 // DecodeEntries is the reverse of [EncodeEntries].
 func DecodeEntries(data []byte) ([]*Entry, error) {
 	r := entryReader{}
-	if err := modes.dec.Unmarshal(data, &r.entriesRecord); err != nil {
+	if err := cborModes.dec.Unmarshal(data, &r.entriesRecord); err != nil {
 		return nil, errors.Join(errEntries, err)
 	}
 	r.frameReader.Numbers, r.sources.Numbers = r.entriesRecord.Numbers, r.Sources
 	var entries []*Entry
-	for len(r.frameReader.Numbers) > 0 && !r.bad {
-		entries = append(entries, r.entry())
+	for len(r.frameReader.Numbers) > 0 && !r.failed {
+		entries = append(entries, r.readEntry())
 	}
-	if r.bad || r.sources.bad {
+	if r.failed || r.sources.failed {
 		return nil, errEntries
 	}
 	return entries, nil
@@ -124,7 +124,7 @@ type entryReader struct {
 	sources frameReader
 }
 
-func (r *entryReader) entry() *Entry {
+func (r *entryReader) readEntry() *Entry {
 	e := &Entry{
 		After: r.number(), Base: placement.Revision(r.number()), Index: r.number(), Term: r.number(),
 		Revision: placement.Revision(r.number()), At: placement.Time(r.number()), //nolint:gosec // see signed
@@ -135,7 +135,7 @@ func (r *entryReader) entry() *Entry {
 		r.Outages = r.Outages[1:]
 	}
 	records, acts, chains, nodes := r.number(), r.number(), r.number(), r.number()
-	for ; records > 0 && !r.bad; records-- {
+	for ; records > 0 && !r.failed; records-- {
 		x := placement.Record{Revision: placement.Revision(r.number()), Index: e.Index, Term: e.Term, At: e.At, Wall: e.Wall}
 		d := &x.Decision
 		d.ScoreFrom, d.ScoreTo = placement.Score(r.number())+placement.NoScore, placement.Score(r.number())+placement.NoScore //nolint:gosec // see signed
@@ -148,24 +148,24 @@ func (r *entryReader) entry() *Entry {
 		}
 		e.Records = append(e.Records, x)
 	}
-	for ; acts > 0 && !r.bad; acts-- {
+	for ; acts > 0 && !r.failed; acts-- {
 		e.Acts = append(e.Acts, Act{
 			Revision: placement.Revision(r.number()), Actor: r.word(), Reason: r.word(), Act: r.word(), Target: r.word(),
 			Before: r.word(), After: r.word(), At: e.At, Wall: e.Wall,
 		})
 	}
-	for ; chains > 0 && !r.bad; chains-- {
+	for ; chains > 0 && !r.failed; chains-- {
 		if id := r.word(); id != "" {
 			e.Chains = append(e.Chains, Earlier[placement.ChainID, placement.Chain]{ID: placement.ChainID(id)})
-		} else if c := r.chain(); c != nil {
+		} else if c := r.readChain(); c != nil {
 			e.Chains = append(e.Chains, Earlier[placement.ChainID, placement.Chain]{c.ID, c})
 		}
 	}
-	for ; nodes > 0 && !r.bad; nodes-- {
+	for ; nodes > 0 && !r.failed; nodes-- {
 		n := Earlier[placement.NodeID, placement.Node]{ID: placement.NodeID(r.word())}
-		if r.number() == 1 && !r.bad {
+		if r.number() == 1 && !r.failed {
 			if len(r.entriesRecord.Nodes) == 0 {
-				r.bad = true
+				r.failed = true
 				break
 			}
 			n.Was, r.entriesRecord.Nodes = r.entriesRecord.Nodes[0].node(), r.entriesRecord.Nodes[1:]
@@ -177,11 +177,11 @@ func (r *entryReader) entry() *Entry {
 
 func (r *entryReader) word() string { return word(&r.frameReader, r.Words) }
 
-// chain returns the next chain of the frames, or nil after an error.
-func (r *entryReader) chain() *placement.Chain {
-	if r.chains == nil || r.chains.at == len(r.chains.IDs) {
+// readChain returns the next chain of the frames, or nil after an error.
+func (r *entryReader) readChain() *placement.Chain {
+	if r.chains == nil || r.chains.decoded == len(r.chains.IDs) {
 		if len(r.Chains) == 0 {
-			r.bad = true
+			r.failed = true
 			return nil
 		}
 		r.chains, r.Chains = &frameReader{frameRecord: r.Chains[0]}, r.Chains[1:]
@@ -190,11 +190,11 @@ func (r *entryReader) chain() *placement.Chain {
 			r.chains.specs = append(r.chains.specs, &spec)
 		}
 		if len(r.chains.IDs) == 0 {
-			r.bad = true
+			r.failed = true
 			return nil
 		}
 	}
 	c, err := r.chains.next()
-	r.bad = r.bad || err != nil
+	r.failed = r.failed || err != nil
 	return c
 }

@@ -26,7 +26,7 @@ const (
 // the same batch.
 type fastDecoder struct {
 	data    []byte // remaining input
-	bad     bool
+	failed  bool
 	words   [64]string // cache of decoded strings: an entry repeats most of them
 	decides []Decide   // preallocated bodies
 }
@@ -34,92 +34,92 @@ type fastDecoder struct {
 // decodeFast decodes a batch. It returns false if the general decoder is needed.
 func decodeFast(data []byte) (b Batch, ok bool) {
 	q := fastDecoder{data: data}
-	left := q.head(cborMap)
-	number(&q, &left, 1, &b.Now)
+	left := q.readHead(cborMap)
+	readInt(&q, &left, 1, &b.Now)
 	var wallMs int64
-	number(&q, &left, 2, &wallMs)
-	natural(&q, &left, 3, &b.Term)
-	natural(&q, &left, 4, &b.ConfigAt)
-	if q.field(&left, 5) {
-		n := q.head(cborArray)
-		q.bad = q.bad || n > BatchOpsMax
-		for i := uint64(0); i < n && !q.bad; i++ {
+	readInt(&q, &left, 2, &wallMs)
+	readUint(&q, &left, 3, &b.Term)
+	readUint(&q, &left, 4, &b.ConfigAt)
+	if q.acceptField(&left, 5) {
+		n := q.readHead(cborArray)
+		q.failed = q.failed || n > BatchOpsMax
+		for i := uint64(0); i < n && !q.failed; i++ {
 			if b.Ops == nil {
 				b.Ops = make([]Op, n)
 			}
-			q.op(&b.Ops[i], n-i)
+			q.readOp(&b.Ops[i], n-i)
 		}
 	}
 	if wallMs != 0 {
 		b.Wall = time.UnixMilli(wallMs).UTC()
 	}
-	return b, !q.bad && left == 0 && len(q.data) == 0
+	return b, !q.failed && left == 0 && len(q.data) == 0
 }
 
-// op decodes the first of the remaining operations; ops is their number.
-func (q *fastDecoder) op(op *Op, ops uint64) {
-	left := q.head(cborMap)
+// readOp decodes the first of the remaining operations; ops is their number.
+func (q *fastDecoder) readOp(op *Op, ops uint64) {
+	left := q.readHead(cborMap)
 	var kind uint64
-	natural(q, &left, 1, &kind)
-	text(q, &left, 2, &op.Actor)
-	text(q, &left, 3, &op.Reason)
-	text(q, &left, 4, &op.Request.Key)
-	if q.field(&left, 5) {
-		op.Request.Hash = append([]byte{}, q.take(q.head(cborBytes))...)
+	readUint(q, &left, 1, &kind)
+	readString(q, &left, 2, &op.Actor)
+	readString(q, &left, 3, &op.Reason)
+	readString(q, &left, 4, &op.Request.Key)
+	if q.acceptField(&left, 5) {
+		op.Request.Hash = append([]byte{}, q.take(q.readHead(cborBytes))...)
 	}
 	switch {
-	case !q.field(&left, 6) || left != 0 || kind > math.MaxUint8:
-		q.bad = true
+	case !q.acceptField(&left, 6) || left != 0 || kind > math.MaxUint8:
+		q.failed = true
 	case opKind(kind) == opDecide:
 		if len(q.decides) == 0 {
 			q.decides = make([]Decide, ops)
 		}
-		q.decide(&q.decides[0])
+		q.readDecide(&q.decides[0])
 		op.Body, q.decides = &q.decides[0], q.decides[1:]
 	default:
 		if op.Body = newBody(opKind(kind)); op.Body == nil {
-			q.bad = true
+			q.failed = true
 			return
 		}
-		rest, err := modes.dec.UnmarshalFirst(q.data, op.Body)
-		q.data, q.bad = rest, q.bad || err != nil
+		rest, err := cborModes.dec.UnmarshalFirst(q.data, op.Body)
+		q.data, q.failed = rest, q.failed || err != nil
 	}
 }
 
-func (q *fastDecoder) decide(b *Decide) {
-	if left := q.head(cborMap); left != 1 || !q.field(&left, 1) {
-		q.bad = true
+func (q *fastDecoder) readDecide(b *Decide) {
+	if left := q.readHead(cborMap); left != 1 || !q.acceptField(&left, 1) {
+		q.failed = true
 		return
 	}
-	d, left := &b.Decision, q.head(cborMap)
-	text(q, &left, 1, &d.Kind)
-	text(q, &left, 2, &d.Cause)
-	text(q, &left, 3, &d.Chain)
-	natural(q, &left, 4, &d.ChainRevision)
-	natural(q, &left, 5, &d.Move)
-	text(q, &left, 6, &d.From)
-	text(q, &left, 7, &d.To)
-	text(q, &left, 8, &d.Source)
-	text(q, &left, 9, &d.Mode)
-	number(q, &left, 10, &d.ScoreFrom)
-	number(q, &left, 11, &d.ScoreTo)
-	natural(q, &left, 12, &d.Forced)
-	if q.field(&left, 13) {
-		reason := q.head(cborMap)
-		text(q, &reason, 1, &d.Reason.Name)
-		text(q, &reason, 2, &d.Reason.Detail)
-		q.bad = q.bad || reason != 0
+	d, left := &b.Decision, q.readHead(cborMap)
+	readString(q, &left, 1, &d.Kind)
+	readString(q, &left, 2, &d.Cause)
+	readString(q, &left, 3, &d.Chain)
+	readUint(q, &left, 4, &d.ChainRevision)
+	readUint(q, &left, 5, &d.Move)
+	readString(q, &left, 6, &d.From)
+	readString(q, &left, 7, &d.To)
+	readString(q, &left, 8, &d.Source)
+	readString(q, &left, 9, &d.Mode)
+	readInt(q, &left, 10, &d.ScoreFrom)
+	readInt(q, &left, 11, &d.ScoreTo)
+	readUint(q, &left, 12, &d.Forced)
+	if q.acceptField(&left, 13) {
+		reason := q.readHead(cborMap)
+		readString(q, &reason, 1, &d.Reason.Name)
+		readString(q, &reason, 2, &d.Reason.Detail)
+		q.failed = q.failed || reason != 0
 	}
-	if q.field(&left, 14) {
+	if q.acceptField(&left, 14) {
 		q.data, d.Relief = bytes.CutPrefix(q.data, []byte{cborTrue})
-		q.bad = q.bad || !d.Relief
+		q.failed = q.failed || !d.Relief
 	}
-	text(q, &left, 15, &d.ScoredBy)
-	q.bad = q.bad || left != 0
+	readString(q, &left, 15, &d.ScoredBy)
+	q.failed = q.failed || left != 0
 }
 
-// field reports whether the next field of the map has that number, and consumes the number.
-func (q *fastDecoder) field(left *uint64, number byte) bool {
+// acceptField reports whether the next field of the map has that number, and consumes the number.
+func (q *fastDecoder) acceptField(left *uint64, number byte) bool {
 	if *left == 0 || len(q.data) == 0 || q.data[0] != number {
 		return false
 	}
@@ -127,12 +127,12 @@ func (q *fastDecoder) field(left *uint64, number byte) bool {
 	return true
 }
 
-// text decodes an optional string field.
-func text[T ~string](q *fastDecoder, left *uint64, field byte, to *T) {
-	if !q.field(left, field) {
+// readString decodes an optional string field.
+func readString[T ~string](q *fastDecoder, left *uint64, field byte, to *T) {
+	if !q.acceptField(left, field) {
 		return
 	}
-	raw := q.take(q.head(cborText))
+	raw := q.take(q.readHead(cborText))
 	if len(raw) == 0 {
 		return
 	}
@@ -143,35 +143,35 @@ func text[T ~string](q *fastDecoder, left *uint64, field byte, to *T) {
 	*to = T(*known)
 }
 
-// natural decodes an optional unsigned field.
-func natural[T ~uint64](q *fastDecoder, left *uint64, field byte, to *T) {
-	if q.field(left, field) {
-		*to = T(q.head(cborUnsigned))
+// readUint decodes an optional unsigned field.
+func readUint[T ~uint64](q *fastDecoder, left *uint64, field byte, to *T) {
+	if q.acceptField(left, field) {
+		*to = T(q.readHead(cborUnsigned))
 	}
 }
 
-// number decodes an optional signed field.
-func number[T ~int64](q *fastDecoder, left *uint64, field byte, to *T) {
-	if !q.field(left, field) {
+// readInt decodes an optional signed field.
+func readInt[T ~int64](q *fastDecoder, left *uint64, field byte, to *T) {
+	if !q.acceptField(left, field) {
 		return
 	}
 	var n uint64
 	negative := len(q.data) > 0 && q.data[0]&0xe0 == cborNegative
 	if negative {
-		n = q.head(cborNegative)
+		n = q.readHead(cborNegative)
 	} else {
-		n = q.head(cborUnsigned)
+		n = q.readHead(cborUnsigned)
 	}
-	q.bad = q.bad || n > math.MaxInt64
+	q.failed = q.failed || n > math.MaxInt64
 	if *to = T(n); negative { //nolint:gosec // not above MaxInt64, or bad
 		*to = -1 - *to
 	}
 }
 
-// head decodes the head of an item of that major type and returns its value or length.
-func (q *fastDecoder) head(major byte) uint64 {
+// readHead decodes the head of an item of that major type and returns its value or length.
+func (q *fastDecoder) readHead(major byte) uint64 {
 	if len(q.data) == 0 || q.data[0]&0xe0 != major {
-		q.bad = true
+		q.failed = true
 		return 0
 	}
 	short := q.data[0] & 0x1f
@@ -180,7 +180,7 @@ func (q *fastDecoder) head(major byte) uint64 {
 		return uint64(short)
 	}
 	if short > 27 {
-		q.bad = true
+		q.failed = true
 		return 0
 	}
 	var wide [8]byte
@@ -192,7 +192,7 @@ func (q *fastDecoder) head(major byte) uint64 {
 // take consumes n bytes. It returns nil if there are fewer.
 func (q *fastDecoder) take(n uint64) []byte {
 	if n > uint64(len(q.data)) {
-		q.bad = true
+		q.failed = true
 		return nil
 	}
 	part := q.data[:n]

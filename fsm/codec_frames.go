@@ -13,8 +13,8 @@ import (
 // chains are encoded without reflection on each. Where a frame ends depends on the state
 // alone, so that equal states have equal snapshots.
 //
-// Released programs save backups of later clusters with [ReadOutline]. So a later level may add marks, fields
-// and kinds of records, but no number to the sequence of a chain.
+// Older releases use [ReadOutline] to save backups of newer clusters. So a new feature level may add flags,
+// fields and kinds of records, but must not add a number to a chain's sequence.
 const (
 	frameChains = 1024 // maximum chains per frame
 	frameSpecs  = 128  // maximum different specs per frame: they may be large
@@ -26,33 +26,33 @@ type frameRecord struct {
 	Hashes  []string            `cbor:"3,keyasint,omitempty"`
 	Specs   []specRecord        `cbor:"4,keyasint"`
 	Numbers []byte              `cbor:"5,keyasint"` // varints, see frame.add
-	Rest    []restRecord        `cbor:"6,keyasint,omitempty"`
+	Rest    []rareFieldsRecord  `cbor:"6,keyasint,omitempty"`
 }
 
-// restRecord has the fields that few chains have.
-type restRecord struct {
+// rareFieldsRecord has the fields that few chains have.
+type rareFieldsRecord struct {
 	Chain       int               `cbor:"1,keyasint"` // index in the frame
 	Moves       []moveRecord      `cbor:"2,keyasint,omitempty"`
 	Backoffs    []backoffRecord   `cbor:"3,keyasint,omitempty"`
 	Quarantine  *quarantineRecord `cbor:"4,keyasint,omitempty"`
 	ReturnBans  []returnBanRecord `cbor:"5,keyasint,omitempty"`
-	PinnedUntil placement.Time    `cbor:"6,keyasint,omitempty"` // level 3
-	Key         string            `cbor:"7,keyasint,omitempty"` // level 10
+	PinnedUntil placement.Time    `cbor:"6,keyasint,omitempty"` // since feature level 3
+	Key         string            `cbor:"7,keyasint,omitempty"` // since feature level 10
 }
 
 // Flags of a chain and of a holder in a frame. A holder's flags also contain its phase.
 const (
-	markEverReady = 1 << iota
-	markContent
-	markAwaits // level 2
+	flagEverReady = 1 << iota
+	flagContent
+	flagAwaits // since feature level 2
 )
 
 const (
-	markPhase = 3
-	markLost  = 1 << (iota + 1)
-	markUnconfirmed
-	markUnsaved     // level 14
-	markInterrupted // level 15
+	phaseMask = 3
+	flagLost  = 1 << (iota + 1)
+	flagUnconfirmed
+	flagUnsaved     // since feature level 14
+	flagInterrupted // since feature level 15
 )
 
 // frame is a frame being encoded.
@@ -81,22 +81,22 @@ func (f *frame) clear() {
 	f.frameRecord = frameRecord{f.IDs[:0], f.Nodes[:0], f.Hashes[:0], f.Specs[:0], f.Numbers[:0], f.Rest[:0]}
 }
 
-func (f *frame) full() bool { return len(f.IDs) == frameChains || len(f.Specs) == frameSpecs }
+func (f *frame) isFull() bool { return len(f.IDs) == frameChains || len(f.Specs) == frameSpecs }
 
 // add appends a chain.
 func (f *frame) add(c *placement.Chain) {
 	marks := uint64(0)
 	if c.EverReady {
-		marks |= markEverReady
+		marks |= flagEverReady
 	}
 	if c.Content != nil {
-		marks |= markContent
+		marks |= flagContent
 	}
 	if c.AwaitsContent {
-		marks |= markAwaits
+		marks |= flagAwaits
 	}
 	if len(c.Moves)+len(c.Backoffs)+len(c.ReturnBans) > 0 || c.Quarantine != nil || c.PinnedUntil != placement.Never || c.Key != "" {
-		f.Rest = append(f.Rest, restRecord{
+		f.Rest = append(f.Rest, rareFieldsRecord{
 			len(f.IDs),
 			convert(c.Moves, func(m placement.Move) moveRecord { return moveRecord(m) }),
 			convert(c.Backoffs, func(b placement.Backoff) backoffRecord { return backoffRecord(b) }),
@@ -106,39 +106,41 @@ func (f *frame) add(c *placement.Chain) {
 		})
 	}
 	f.IDs = append(f.IDs, c.ID)
-	f.number(f.spec(c.Spec), uint64(c.Generation), uint64(c.Revision), uint64(c.LastDecision),
+	f.putUints(f.specIndex(c.Spec), uint64(c.Generation), uint64(c.Revision), uint64(c.LastDecision),
 		signed(c.LastRebalance), signed(c.LastConstraint), signed(c.Failures), marks)
 	if c.Content != nil {
-		f.number(uint64(c.Content.Version), signed(c.Content.Size), tableIndex(c.Content.SHA256, f.hashes, &f.Hashes))
+		f.putUints(uint64(c.Content.Version), signed(c.Content.Size), tableIndex(c.Content.SHA256, f.hashes, &f.Hashes))
 	}
-	f.number(uint64(len(c.Holders)))
+	f.putUints(uint64(len(c.Holders)))
 	for i := range c.Holders {
 		h := &c.Holders[i]
 		marks := uint64(h.Phase)
 		if h.Lost {
-			marks |= markLost
+			marks |= flagLost
 		}
 		if h.Unconfirmed {
-			marks |= markUnconfirmed
+			marks |= flagUnconfirmed
 		}
 		if h.Unsaved {
-			marks |= markUnsaved
+			marks |= flagUnsaved
 		}
 		if h.Interrupted {
-			marks |= markInterrupted
+			marks |= flagInterrupted
 		}
-		f.number(tableIndex(h.Node, f.nodes, &f.Nodes), tableIndex(h.Source, f.nodes, &f.Nodes), tableIndex(h.SHA256, f.hashes, &f.Hashes),
+		f.putUints(tableIndex(h.Node, f.nodes, &f.Nodes), tableIndex(h.Source, f.nodes, &f.Nodes),
+			tableIndex(h.SHA256, f.hashes, &f.Hashes),
 			uint64(h.Epoch), signed(h.Since), signed(h.SizeBytes), marks)
 	}
 }
 
-func (f *frame) number(list ...uint64) {
+func (f *frame) putUints(list ...uint64) {
 	for _, n := range list {
 		f.Numbers = binary.AppendUvarint(f.Numbers, n)
 	}
 }
 
-// signed converts a number that is rarely negative, and then takes ten bytes.
+// signed converts a signed number for encoding as an unsigned varint. A negative number takes ten bytes,
+// but is rare.
 func signed[T ~int32 | ~int64](n T) uint64 { return uint64(n) } //nolint:gosec // converted back the same way
 
 // tableIndex returns the index of word in the table plus one, and adds the word if it is
@@ -156,8 +158,8 @@ func tableIndex[T ~string](word T, places map[string]uint64, table *[]T) uint64 
 	return at
 }
 
-// spec returns the index of an equal spec in the frame, and adds the spec if the frame has no equal one.
-func (f *frame) spec(s *placement.Spec) uint64 {
+// specIndex returns the index of an equal spec in the frame, and adds the spec if the frame has no equal one.
+func (f *frame) specIndex(s *placement.Spec) uint64 {
 	at, ok := f.seen[s]
 	if !ok {
 		hash := specHash(s)
@@ -176,62 +178,62 @@ func (f *frame) spec(s *placement.Spec) uint64 {
 // frameReader decodes the chains of a frame in order.
 type frameReader struct {
 	frameRecord
-	specs []*placement.Spec
-	at    int // number of chains decoded
-	bad   bool
+	specs   []*placement.Spec
+	decoded int // number of chains decoded
+	failed  bool
 
-	lenient bool // ignore the marks of later builds
+	lenient bool // ignore the flags of later builds
 }
 
 // next returns the next chain. It does not check the chain's id.
 func (f *frameReader) next() (*placement.Chain, error) {
-	c := &placement.Chain{ID: f.IDs[f.at]}
-	c.Spec = pick(f, f.specs)
+	c := &placement.Chain{ID: f.IDs[f.decoded]}
+	c.Spec = readIndexed(f, f.specs)
 	c.Generation, c.Revision = placement.Generation(f.number()), placement.Revision(f.number())
 	c.LastDecision = placement.Revision(f.number())
 	c.LastRebalance, c.LastConstraint = placement.Time(f.number()), placement.Time(f.number()) //nolint:gosec // see signed
 	c.Failures = int32(f.number())                                                             //nolint:gosec // see signed
 	marks := f.number()
-	c.EverReady, c.AwaitsContent = marks&markEverReady != 0, marks&markAwaits != 0
-	if marks&markContent != 0 {
+	c.EverReady, c.AwaitsContent = marks&flagEverReady != 0, marks&flagAwaits != 0
+	if marks&flagContent != 0 {
 		c.Content = &placement.Content{Version: placement.Revision(f.number()), Size: int64(f.number()), SHA256: word(f, f.Hashes)} //nolint:gosec // see signed
 	}
 	n := f.number()
-	if n > uint64(len(f.Numbers)) || (!f.lenient && marks > markEverReady|markContent|markAwaits) {
-		f.bad = true
+	if n > uint64(len(f.Numbers)) || (!f.lenient && marks > flagEverReady|flagContent|flagAwaits) {
+		f.failed = true
 	}
-	if !f.bad && n > 0 {
+	if !f.failed && n > 0 {
 		c.Holders = make([]placement.Holder, n)
 	}
 	for i := range c.Holders {
-		c.Holders[i] = f.holder()
-		f.bad = f.bad || i > 0 && c.Holders[i-1].Node >= c.Holders[i].Node
+		c.Holders[i] = f.readHolder()
+		f.failed = f.failed || i > 0 && c.Holders[i-1].Node >= c.Holders[i].Node
 	}
-	f.rest(c)
-	if f.bad {
+	f.readRareFields(c)
+	if f.failed {
 		return nil, fmt.Errorf("%w: chain %.40q cannot be read", errSnapshot, c.ID)
 	}
-	f.at++
+	f.decoded++
 	return c, nil
 }
 
-func (f *frameReader) holder() placement.Holder {
+func (f *frameReader) readHolder() placement.Holder {
 	h := placement.Holder{
 		Node: word(f, f.Nodes), Source: word(f, f.Nodes), SHA256: word(f, f.Hashes), Epoch: placement.Epoch(f.number()),
 		Since: placement.Time(f.number()), SizeBytes: int64(f.number()), //nolint:gosec // see signed
 	}
 	marks := f.number()
-	h.Phase, h.Lost, h.Unconfirmed = placement.Phase(marks&markPhase), marks&markLost != 0, marks&markUnconfirmed != 0
-	h.Unsaved = marks&markUnsaved != 0
-	h.Interrupted = marks&markInterrupted != 0
-	const known = markPhase | markLost | markUnconfirmed | markUnsaved | markInterrupted
-	f.bad = f.bad || h.Phase == 0 || (!f.lenient && marks > known)
+	h.Phase, h.Lost, h.Unconfirmed = placement.Phase(marks&phaseMask), marks&flagLost != 0, marks&flagUnconfirmed != 0
+	h.Unsaved = marks&flagUnsaved != 0
+	h.Interrupted = marks&flagInterrupted != 0
+	const known = phaseMask | flagLost | flagUnconfirmed | flagUnsaved | flagInterrupted
+	f.failed = f.failed || h.Phase == 0 || (!f.lenient && marks > known)
 	return h
 }
 
-// rest decodes the fields that few chains have.
-func (f *frameReader) rest(c *placement.Chain) {
-	if len(f.Rest) == 0 || f.Rest[0].Chain != f.at {
+// readRareFields decodes the fields that few chains have.
+func (f *frameReader) readRareFields(c *placement.Chain) {
+	if len(f.Rest) == 0 || f.Rest[0].Chain != f.decoded {
 		return
 	}
 	r := f.Rest[0]
@@ -246,8 +248,8 @@ func (f *frameReader) rest(c *placement.Chain) {
 // number returns the next number, or 0 after any error.
 func (f *frameReader) number() uint64 {
 	n, size := binary.Uvarint(f.Numbers)
-	if size <= 0 || f.bad {
-		f.bad = true
+	if size <= 0 || f.failed {
+		f.failed = true
 		return 0
 	}
 	f.Numbers = f.Numbers[size:]
@@ -258,19 +260,19 @@ func (f *frameReader) number() uint64 {
 func word[T ~string](f *frameReader, table []T) T {
 	n := f.number()
 	if n > uint64(len(table)) {
-		f.bad = true
+		f.failed = true
 	}
-	if n == 0 || f.bad {
+	if n == 0 || f.failed {
 		return ""
 	}
 	return table[n-1]
 }
 
-// pick returns the table entry whose index is the next number.
-func pick[T any](f *frameReader, table []*T) *T {
+// readIndexed returns the table entry whose index is the next number.
+func readIndexed[T any](f *frameReader, table []*T) *T {
 	n := f.number()
 	if n >= uint64(len(table)) {
-		f.bad = true
+		f.failed = true
 		return new(T)
 	}
 	return table[n]

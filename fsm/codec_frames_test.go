@@ -101,24 +101,30 @@ func TestFramesAreReadStrictly(t *testing.T) {
 	// The indexes of the numbers in this frame, as frame.add writes them.
 	const spec, chainMarks, hash, holders, node, source, holderHash, holderMarks, perHolder = 0, 7, 10, 11, 12, 13, 14, 18, 7
 	for name, change := range map[string]func(f *frameRecord, n []uint64) []uint64{
-		"spec":                    func(_ *frameRecord, n []uint64) []uint64 { n[spec] = 1; return n },
-		"hash":                    func(_ *frameRecord, n []uint64) []uint64 { n[hash] = 2; return n },
-		"node":                    func(_ *frameRecord, n []uint64) []uint64 { n[node] = 9; return n },
-		"source":                  func(_ *frameRecord, n []uint64) []uint64 { n[node+perHolder+1] = 1 << 60; return n },
-		"holder's hash":           func(_ *frameRecord, n []uint64) []uint64 { n[holderHash] = 3; return n },
-		"marks":                   func(_ *frameRecord, n []uint64) []uint64 { n[chainMarks] |= 8; return n },
-		"holder marks":            func(_ *frameRecord, n []uint64) []uint64 { n[holderMarks] |= 64; return n },
-		"phase":                   func(_ *frameRecord, n []uint64) []uint64 { n[holderMarks] &^= 3; return n },
-		"more holders":            func(_ *frameRecord, n []uint64) []uint64 { n[holders]++; return n },
-		"many holders":            func(_ *frameRecord, n []uint64) []uint64 { n[holders] = 1 << 50; return n },
-		"fewer holders":           func(_ *frameRecord, n []uint64) []uint64 { n[holders]--; return n },
-		"duplicate node":          func(_ *frameRecord, n []uint64) []uint64 { n[node+perHolder] = n[node]; return n },
-		"extra number":            func(_ *frameRecord, n []uint64) []uint64 { return append(n, 0) },
-		"missing number":          func(_ *frameRecord, n []uint64) []uint64 { return n[:len(n)-1] },
-		"no id":                   func(f *frameRecord, n []uint64) []uint64 { f.IDs = nil; return n },
-		"extra id":                func(f *frameRecord, n []uint64) []uint64 { f.IDs = append(f.IDs, "d"); return n },
-		"rest of a missing chain": func(f *frameRecord, n []uint64) []uint64 { f.Rest = []restRecord{{Chain: 1}}; return n },
-		"rest twice":              func(f *frameRecord, n []uint64) []uint64 { f.Rest = make([]restRecord, 2); return n },
+		"spec":           func(_ *frameRecord, n []uint64) []uint64 { n[spec] = 1; return n },
+		"hash":           func(_ *frameRecord, n []uint64) []uint64 { n[hash] = 2; return n },
+		"node":           func(_ *frameRecord, n []uint64) []uint64 { n[node] = 9; return n },
+		"source":         func(_ *frameRecord, n []uint64) []uint64 { n[node+perHolder+1] = 1 << 60; return n },
+		"holder's hash":  func(_ *frameRecord, n []uint64) []uint64 { n[holderHash] = 3; return n },
+		"marks":          func(_ *frameRecord, n []uint64) []uint64 { n[chainMarks] |= 8; return n },
+		"holder marks":   func(_ *frameRecord, n []uint64) []uint64 { n[holderMarks] |= 64; return n },
+		"phase":          func(_ *frameRecord, n []uint64) []uint64 { n[holderMarks] &^= 3; return n },
+		"more holders":   func(_ *frameRecord, n []uint64) []uint64 { n[holders]++; return n },
+		"many holders":   func(_ *frameRecord, n []uint64) []uint64 { n[holders] = 1 << 50; return n },
+		"fewer holders":  func(_ *frameRecord, n []uint64) []uint64 { n[holders]--; return n },
+		"duplicate node": func(_ *frameRecord, n []uint64) []uint64 { n[node+perHolder] = n[node]; return n },
+		"extra number":   func(_ *frameRecord, n []uint64) []uint64 { return append(n, 0) },
+		"missing number": func(_ *frameRecord, n []uint64) []uint64 { return n[:len(n)-1] },
+		"no id":          func(f *frameRecord, n []uint64) []uint64 { f.IDs = nil; return n },
+		"extra id":       func(f *frameRecord, n []uint64) []uint64 { f.IDs = append(f.IDs, "d"); return n },
+		"rest of a missing chain": func(f *frameRecord, n []uint64) []uint64 {
+			f.Rest = []rareFieldsRecord{{Chain: 1}}
+			return n
+		},
+		"rest twice": func(f *frameRecord, n []uint64) []uint64 {
+			f.Rest = make([]rareFieldsRecord, 2)
+			return n
+		},
 	} {
 		bad := rebuild(t, good, func(kind recordKind, body []byte) []byte {
 			if kind != recChains {
@@ -140,7 +146,7 @@ func TestFramesAreReadStrictly(t *testing.T) {
 			for _, n := range change(&f, slices.Clone(list)) {
 				f.Numbers = binary.AppendUvarint(f.Numbers, n)
 			}
-			data, err := modes.enc.Marshal(f)
+			data, err := cborModes.enc.Marshal(f)
 			if err != nil {
 				t.Fatal(err)
 			}

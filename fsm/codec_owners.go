@@ -17,12 +17,12 @@ type ownerRecord struct {
 	Yielding    placement.YieldCause  `cbor:"6,keyasint,omitempty"`
 	To          placement.NodeID      `cbor:"7,keyasint,omitempty"`
 	Backoffs    []backoffRecord       `cbor:"8,keyasint,omitempty"`
-	Pool        placement.PoolID      `cbor:"9,keyasint,omitempty"` // this and the following: level 10
+	Pool        placement.PoolID      `cbor:"9,keyasint,omitempty"` // from here on: feature level 10
 	Revoked     bool                  `cbor:"10,keyasint,omitempty"`
 	Moved       bool                  `cbor:"11,keyasint,omitempty"`
 
-	Replication *replicationRecord `cbor:"12,keyasint,omitempty"` // level 11
-	Suspicion   *suspicionRecord   `cbor:"13,keyasint,omitempty"` // level 12
+	Replication *replicationRecord `cbor:"12,keyasint,omitempty"` // since feature level 11
+	Suspicion   *suspicionRecord   `cbor:"13,keyasint,omitempty"` // since feature level 12
 }
 
 type suspicionRecord struct {
@@ -57,12 +57,12 @@ type replicationRecord struct {
 	Primary  placement.NodeID   `cbor:"6,keyasint,omitempty"`
 	From     *positionRecord    `cbor:"7,keyasint,omitempty"`
 	Doubted  bool               `cbor:"8,keyasint,omitempty"`
-	Lossy    *lossyGrantRecord  `cbor:"9,keyasint,omitempty"` // this and the following: level 12
+	Lossy    *lossyGrantRecord  `cbor:"9,keyasint,omitempty"` // from here on: feature level 12
 	Retained []placement.NodeID `cbor:"10,keyasint,omitempty"`
 
 	DirectTTL time.Duration `cbor:"11,keyasint,omitempty"`
 
-	Ceilings []ceilingRecord `cbor:"12,keyasint,omitempty"` // this and the following: level 15
+	Ceilings []ceilingRecord `cbor:"12,keyasint,omitempty"` // from here on: feature level 15
 	Written  *positionRecord `cbor:"13,keyasint,omitempty"`
 }
 
@@ -122,7 +122,7 @@ func (r *replicationRecord) replication() *placement.Replication {
 	}
 }
 
-// leaseRecord has what the owners do not tell of a lease.
+// leaseRecord has the part of a lease that cannot be derived from the owner records.
 type leaseRecord struct {
 	Incarnation placement.Incarnation `cbor:"1,keyasint"`
 	Superseded  placement.Time        `cbor:"2,keyasint"`

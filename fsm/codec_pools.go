@@ -21,15 +21,15 @@ type poolRecord struct {
 	BrakeUntil     placement.Time       `cbor:"9,keyasint,omitempty"`
 	BrakeChainsMax int                  `cbor:"10,keyasint,omitempty"`
 
-	Settings *poolSettingsRecord `cbor:"11,keyasint,omitempty"` // this and the following: level 12
+	Settings *poolSettingsRecord `cbor:"11,keyasint,omitempty"` // from here on: feature level 12
 	Starting bool                `cbor:"12,keyasint,omitempty"`
 	Holds    []holdRecord        `cbor:"13,keyasint,omitempty"`
 	Crashes  *crashesRecord      `cbor:"14,keyasint,omitempty"`
 
-	Losses *lossesRecord `cbor:"15,keyasint,omitempty"` // level 13
+	Losses *lossesRecord `cbor:"15,keyasint,omitempty"` // since feature level 13
 }
 
-// poolSettingsRecord is also part of [PutPool].
+// poolSettingsRecord encodes [placement.PoolSettings] in snapshots and in [PutPool].
 type poolSettingsRecord struct {
 	WorkerChainsMax int           `cbor:"1,keyasint,omitempty"`
 	WorkersMin      int           `cbor:"2,keyasint,omitempty"`
@@ -89,12 +89,12 @@ type workerRecord struct {
 	Stopping bool                  `cbor:"9,keyasint,omitempty"`
 	Revision placement.Revision    `cbor:"10,keyasint"`
 
-	Weight      int64                 `cbor:"11,keyasint,omitempty"` // this and the following: level 12
+	Weight      int64                 `cbor:"11,keyasint,omitempty"` // from here on: feature level 12
 	ChainsMax   int                   `cbor:"12,keyasint,omitempty"`
 	Eligibility placement.Eligibility `cbor:"13,keyasint,omitempty"`
 	Conditions  []conditionRecord     `cbor:"14,keyasint,omitempty"`
 
-	Relief reliefRecord `cbor:"15,keyasint,omitzero"` // this and the following: level 14
+	Relief reliefRecord `cbor:"15,keyasint,omitzero"` // from here on: feature level 14
 	Intake reliefRecord `cbor:"16,keyasint,omitzero"`
 }
 
@@ -114,8 +114,8 @@ func (p *poolTable) header(held bool) poolsRecord {
 	return poolsRecord{p.all.Len(), p.workers.Len(), p.former.Len(), held}
 }
 
-// pools writes the table, which may be nil.
-func (w *recordWriter) pools(t *poolTable) {
+// writePools writes the table, which may be nil.
+func (w *recordWriter) writePools(t *poolTable) {
 	if t == nil {
 		return
 	}
@@ -176,8 +176,9 @@ func (s *loader) internPool(id placement.PoolID) placement.PoolID {
 	return placement.PoolID(s.intern(placement.NodeID(id)))
 }
 
-// endSessions prepares the saved pools for a restore. It ends all sessions, and holds back all grants
-// even if no pool is known: the state may have lost one (docs/internals/rules.md#w6).
+// endSessions prepares the saved pools for a restore. It ends all sessions, and suspends grants until
+// [ResumePools]. It does so even if the state has no pool, because workers of a forgotten pool may still
+// have leases (docs/internals/rules.md#w6).
 func (s *state) endSessions(present *View) {
 	for _, w := range mapOf(s.pools.workers).Values() {
 		s.dropWorker(w)
@@ -190,7 +191,7 @@ func (s *state) endSessions(present *View) {
 			s.dropPool(p.ID)
 		}
 	}
-	s.pools.held, s.pools.former = s.level >= placement.PoolsLevel, poolsOf(present).former
+	s.pools.held, s.pools.former = s.level >= placement.PoolsLevel, forkPools(present).former
 	if present.Owners == nil {
 		return
 	}

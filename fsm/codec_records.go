@@ -42,8 +42,8 @@ type numberRecord struct {
 	Number float64 `cbor:"2,keyasint"`
 }
 
-// capabilitiesToRecords splits capabilities into numbers and texts. A number with a spelling is in
-// both, which needs [placement.QuotaLevel].
+// capabilitiesToRecords splits capabilities into numbers and texts. A number that keeps its original text,
+// such as 10G, is in both lists, which needs [placement.QuotaLevel].
 func capabilitiesToRecords(list placement.Capabilities) (numbers []numberRecord, texts []labelRecord) {
 	for _, c := range list {
 		if c.IsNumber {
@@ -114,14 +114,14 @@ type specRecord struct {
 	AntiAffinity []string         `cbor:"15,keyasint,omitempty"`
 	Colocate     []string         `cbor:"16,keyasint,omitempty"`
 	Near         []string         `cbor:"17,keyasint,omitempty"`
-	Owned        bool             `cbor:"18,keyasint,omitempty"` // level 4
+	Owned        bool             `cbor:"18,keyasint,omitempty"` // since feature level 4
 
-	Uses    []resourceRecord    `cbor:"19,keyasint,omitempty"` // level 7
-	Isolate placement.Isolation `cbor:"20,keyasint,omitempty"` // level 7
-	Pool    placement.PoolID    `cbor:"21,keyasint,omitempty"` // level 10
-	Acks    *int                `cbor:"22,keyasint,omitempty"` // level 11
+	Uses    []resourceRecord    `cbor:"19,keyasint,omitempty"` // since feature level 7
+	Isolate placement.Isolation `cbor:"20,keyasint,omitempty"` // since feature level 7
+	Pool    placement.PoolID    `cbor:"21,keyasint,omitempty"` // since feature level 10
+	Acks    *int                `cbor:"22,keyasint,omitempty"` // since feature level 11
 
-	OnSilence placement.Silence `cbor:"23,keyasint,omitempty"` // level 12
+	OnSilence placement.Silence `cbor:"23,keyasint,omitempty"` // since feature level 12
 }
 
 func specToRecord(s placement.Spec) specRecord {
@@ -177,18 +177,18 @@ type configRecord struct {
 	ContentSizeMax     int64              `cbor:"28,keyasint"`
 	MoveBandwidth      int64              `cbor:"29,keyasint"`
 	MoveHorizon        time.Duration      `cbor:"30,keyasint"`
-	LeaseTTL           time.Duration      `cbor:"31,keyasint,omitempty"` // this and the following: level 4
+	LeaseTTL           time.Duration      `cbor:"31,keyasint,omitempty"` // from here on: feature level 4
 	HandoverTimeout    time.Duration      `cbor:"32,keyasint,omitempty"`
 	OwnerCooldown      time.Duration      `cbor:"33,keyasint,omitempty"`
-	DeleteGrace        time.Duration      `cbor:"34,keyasint,omitempty"` // level 6
-	BalanceResources   string             `cbor:"35,keyasint,omitempty"` // level 7
-	DiskFull           float64            `cbor:"36,keyasint,omitempty"` // level 7
-	StateQuota         placement.Quota    `cbor:"37,keyasint,omitempty"` // level 9
+	DeleteGrace        time.Duration      `cbor:"34,keyasint,omitempty"` // since feature level 6
+	BalanceResources   string             `cbor:"35,keyasint,omitempty"` // since feature level 7
+	DiskFull           float64            `cbor:"36,keyasint,omitempty"` // since feature level 7
+	StateQuota         placement.Quota    `cbor:"37,keyasint,omitempty"` // since feature level 9
 
-	ReturnBanCooldowns placement.BanLength `cbor:"38,keyasint,omitempty"` // level 12
-	LoadHalfLife       placement.HalfLife  `cbor:"39,keyasint,omitempty"` // level 13
-	EvictAfter         time.Duration       `cbor:"40,keyasint,omitempty"` // level 13
-	EvictShare         float64             `cbor:"41,keyasint,omitempty"` // level 14
+	ReturnBanCooldowns placement.BanLength `cbor:"38,keyasint,omitempty"` // since feature level 12
+	LoadHalfLife       placement.HalfLife  `cbor:"39,keyasint,omitempty"` // since feature level 13
+	EvictAfter         time.Duration       `cbor:"40,keyasint,omitempty"` // since feature level 13
+	EvictShare         float64             `cbor:"41,keyasint,omitempty"` // since feature level 14
 }
 
 type reportRecord struct {
@@ -212,19 +212,19 @@ type reportItemRecord struct {
 	BytesDone  int64                 `cbor:"6,keyasint,omitempty"`
 	BytesTotal int64                 `cbor:"7,keyasint,omitempty"`
 	Error      string                `cbor:"8,keyasint,omitempty"`
-	Foreign    bool                  `cbor:"9,keyasint,omitempty"`  // level 2
-	Staged     bool                  `cbor:"11,keyasint,omitempty"` // level 2
+	Foreign    bool                  `cbor:"9,keyasint,omitempty"`  // since feature level 2
+	Staged     bool                  `cbor:"11,keyasint,omitempty"` // since feature level 2
 	Successor  placement.NodeID      `cbor:"10,keyasint,omitempty"`
-	Version    placement.Revision    `cbor:"12,keyasint,omitempty"` // level 6
-	Data       string                `cbor:"13,keyasint,omitempty"` // this and the following: level 12
+	Version    placement.Revision    `cbor:"12,keyasint,omitempty"` // since feature level 6
+	Data       string                `cbor:"13,keyasint,omitempty"` // from here on: feature level 12
 	LeftBehind bool                  `cbor:"14,keyasint,omitempty"`
 	NoSpace    bool                  `cbor:"15,keyasint,omitempty"`
-	Origin     string                `cbor:"16,keyasint,omitempty"` // level 13
+	Origin     string                `cbor:"16,keyasint,omitempty"` // since feature level 13
 }
 
 // MarshalCBOR implements cbor.Marshaler.
 func (r *Report) MarshalCBOR() ([]byte, error) {
-	return modes.enc.Marshal(reportRecord{
+	return cborModes.enc.Marshal(reportRecord{
 		r.Node, r.Lineage, r.Incarnation, r.Inventory, r.NoSpace,
 		convert(r.Items, func(x placement.ReportItem) reportItemRecord { return reportItemRecord(x) }),
 		r.Revision, r.After, r.Until,
@@ -234,7 +234,7 @@ func (r *Report) MarshalCBOR() ([]byte, error) {
 // UnmarshalCBOR implements cbor.Unmarshaler.
 func (r *Report) UnmarshalCBOR(data []byte) error {
 	var rec reportRecord
-	if err := modes.dec.Unmarshal(data, &rec); err != nil {
+	if err := cborModes.dec.Unmarshal(data, &rec); err != nil {
 		return err
 	}
 	*r = Report{
@@ -264,8 +264,8 @@ type decisionRecord struct {
 	ScoreTo       placement.Score    `cbor:"11,keyasint,omitempty"`
 	Forced        placement.Revision `cbor:"12,keyasint,omitempty"`
 	Reason        reasonRecord       `cbor:"13,keyasint"`
-	Relief        bool               `cbor:"14,keyasint,omitempty"` // level 13
-	ScoredBy      string             `cbor:"15,keyasint,omitempty"` // level 14
+	Relief        bool               `cbor:"14,keyasint,omitempty"` // since feature level 13
+	ScoredBy      string             `cbor:"15,keyasint,omitempty"` // since feature level 14
 }
 
 func decisionToRecord(d placement.Decision) decisionRecord {

@@ -36,15 +36,15 @@ const (
 	recRequest
 	recDecision
 	recEnd
-	recAct   // level 3
-	recOwner // level 4
-	recLease // level 4
-	recLoads // level 4
-	recPast  // level 6
-	recPool  // this and the following: level 10
+	recAct   // since feature level 3
+	recOwner // since feature level 4
+	recLease // since feature level 4
+	recLoads // since feature level 4
+	recPast  // since feature level 6
+	recPool  // from here on: feature level 10
 	recWorker
 	recFormer
-	recScores // level 13
+	recScores // since feature level 13
 )
 
 type headerRecord struct {
@@ -75,14 +75,14 @@ type headerRecord struct {
 	Pools     poolsRecord          `cbor:"25,keyasint,omitzero"`
 	Stretched bool                 `cbor:"26,keyasint,omitempty"`
 
-	// These are of level 13.
+	// These need feature level 13.
 	Churn     churnBuckets `cbor:"27,keyasint,omitempty"`
 	UnitLead  int64        `cbor:"28,keyasint,omitempty"` // by how much the unit of the averages exceeds LoadUnit
 	Assigned  uint64       `cbor:"29,keyasint,omitempty"`
 	Variation uint8        `cbor:"30,keyasint,omitempty"`
 	Scores    int          `cbor:"31,keyasint,omitempty"`
 
-	Flows []Flow `cbor:"32,keyasint,omitempty"` // level 14
+	Flows []Flow `cbor:"32,keyasint,omitempty"` // since feature level 14
 }
 
 func (v *View) header() headerRecord {
@@ -103,7 +103,7 @@ func (v *View) header() headerRecord {
 		Freeze: (*freezeRecord)(v.Freeze), Pause: (*pauseRecord)(v.RepairPause), Guard: v.RestoreGuard,
 		Forced:  convert(v.Forced, func(f placement.Forced) forcedRecord { return forcedRecord(f) }),
 		Counts:  [5]int{v.Nodes.Len(), v.Chains.Len(), v.tombstones.Len(), v.unlisted.byNode.Len(), v.requests.Len()},
-		History: v.decisions.len(), Heartbeat: recordHeartbeat(v.Heartbeat), Acts: v.acts.len(),
+		History: v.decisions.len(), Heartbeat: heartbeatToRecord(v.Heartbeat), Acts: v.acts.len(),
 		Owners: owners, LeaseMax: v.LeaseMax, Stretched: v.LeasesStretched, Loads: loads, LoadUnit: v.Loads.Unit,
 		Pasts: v.past.byChain.Len(), Recovered: v.past.recoveries, Pools: v.pools.header(v.PoolsHeld),
 		Churn: v.churn, UnitLead: v.Averages.Unit - v.Loads.Unit, Assigned: v.Assigned, Variation: v.Averages.Variation,
@@ -122,7 +122,7 @@ type recordWriter struct {
 	head [1 + binary.MaxVarintLen64]byte
 }
 
-func (w *recordWriter) bytes(p []byte) {
+func (w *recordWriter) writeBytes(p []byte) {
 	if w.err == nil {
 		var n int
 		n, w.err = w.w.Write(p)
@@ -133,20 +133,20 @@ func (w *recordWriter) bytes(p []byte) {
 
 func (w *recordWriter) record(kind recordKind, body any) bool {
 	w.body.Reset()
-	if err := modes.enc.MarshalToBuffer(body, &w.body); err != nil && w.err == nil {
+	if err := cborModes.enc.MarshalToBuffer(body, &w.body); err != nil && w.err == nil {
 		w.err = err
 	}
-	w.bytes(binary.AppendUvarint(append(w.head[:0], byte(kind)), uint64(w.body.Len())))
-	w.bytes(w.body.Bytes())
+	w.writeBytes(binary.AppendUvarint(append(w.head[:0], byte(kind)), uint64(w.body.Len())))
+	w.writeBytes(w.body.Bytes())
 	return w.err == nil
 }
 
-// chains writes all chains in frames.
-func (w *recordWriter) chains(all placement.Table[placement.ChainID, *placement.Chain]) {
+// writeChains writes all chains in frames.
+func (w *recordWriter) writeChains(all placement.Table[placement.ChainID, *placement.Chain]) {
 	f := newFrame()
 	all.Ascend("", func(_ placement.ChainID, c *placement.Chain) bool {
 		f.add(c)
-		if f.full() {
+		if f.isFull() {
 			w.record(recChains, &f.frameRecord)
 			f.clear()
 			runtime.Gosched() // let a waiting Apply run
@@ -162,11 +162,11 @@ func (w *recordWriter) chains(all placement.Table[placement.ChainID, *placement.
 // (invariant same-state).
 func (v *View) WriteTo(out io.Writer) (int64, error) {
 	w := &recordWriter{w: bufio.NewWriterSize(out, snapshotBufSize), sum: sha256.New()}
-	w.bytes([]byte(snapshotMagic))
+	w.writeBytes([]byte(snapshotMagic))
 	w.record(recHeader, v.header())
 	v.Nodes.Ascend("", func(_ placement.NodeID, n *placement.Node) bool { return w.record(recNode, nodeToRecord(n)) })
-	w.pools(v.pools)
-	w.chains(v.Chains)
+	w.writePools(v.pools)
+	w.writeChains(v.Chains)
 	v.tombstones.Scan(func(_ placement.ChainID, t Tombstone) bool { return w.record(recTombstone, tombstoneRecord(t)) })
 	v.unlisted.byNode.Scan(func(_ string, s UnlistedCopy) bool { return w.record(recUnlisted, unlistedRecord(s)) })
 	v.requests.Scan(func(_ string, r *request) bool {
@@ -184,15 +184,15 @@ func (v *View) WriteTo(out io.Writer) (int64, error) {
 			return l.Superseded == placement.Never || w.record(recLease, leaseRecord{process, l.Superseded})
 		})
 	}
-	w.loads(v.Loads.Chains, v.Averages.Chains)
-	w.loads(v.Loads.Pooled, v.Loads.Pooled)
-	v.past.byChain.Scan(func(_ placement.ChainID, p *past) bool { return w.record(recPast, pastToRecord(p)) })
+	w.writeLoads(v.Loads.Chains, v.Averages.Chains)
+	w.writeLoads(v.Loads.Pooled, v.Loads.Pooled)
+	v.past.byChain.Scan(func(_ placement.ChainID, p *chainPast) bool { return w.record(recPast, pastToRecord(p)) })
 	for _, t := range v.Scores {
 		w.record(recScores, scoresToRecord(t))
 	}
-	w.bytes([]byte{byte(recEnd)})
+	w.writeBytes([]byte{byte(recEnd)})
 	sum := w.sum.Sum(nil)
-	w.bytes(sum)
+	w.writeBytes(sum)
 	if w.err == nil {
 		w.err = w.w.Flush()
 	}

@@ -39,7 +39,7 @@ type hashingReader struct {
 	sum hash.Hash
 }
 
-func (r *hashingReader) full(p []byte) error {
+func (r *hashingReader) readFull(p []byte) error {
 	if _, err := io.ReadFull(r.r, p); err != nil {
 		return fmt.Errorf("%w: unexpected end", errSnapshot)
 	}
@@ -50,7 +50,7 @@ func (r *hashingReader) full(p []byte) error {
 // ReadByte implements io.ByteReader for varints.
 func (r *hashingReader) ReadByte() (byte, error) {
 	var one [1]byte
-	err := r.full(one[:])
+	err := r.readFull(one[:])
 	return one[0], err
 }
 
@@ -75,10 +75,11 @@ func (r *hashingReader) next(buf []byte) (recordKind, []byte, error) {
 		return recordKind(kind), grown.Bytes(), nil
 	}
 	buf = buf[:size]
-	return recordKind(kind), buf, r.full(buf)
+	return recordKind(kind), buf, r.readFull(buf)
 }
 
-// readSnapshot reads a state. It gives up as soon as that takes more than bytesMax of memory, unless that is 0.
+// readSnapshot reads a state. If bytesMax is not 0, it fails as soon as the state's estimated memory
+// exceeds bytesMax.
 func readSnapshot(in io.Reader, bytesMax int64) (*state, error) {
 	l := newLoader()
 	err := readRecords(in, func(kind recordKind, body []byte) error {
@@ -94,7 +95,7 @@ func readSnapshot(in io.Reader, bytesMax int64) (*state, error) {
 	if err != nil {
 		return nil, err
 	}
-	return l.state, l.complete()
+	return l.state, l.finish()
 }
 
 // ReadOutline reads and checks a snapshot of any feature level, also of a later build. The view has only its
@@ -119,7 +120,7 @@ func ReadOutline(in io.Reader) (*View, error) {
 func readRecords(in io.Reader, load func(recordKind, []byte) error) error {
 	r := &hashingReader{r: bufio.NewReaderSize(in, snapshotBufSize), sum: sha256.New()}
 	magic := make([]byte, len(snapshotMagic))
-	if err := r.full(magic); err != nil {
+	if err := r.readFull(magic); err != nil {
 		return err
 	}
 	if string(magic) != snapshotMagic {
@@ -146,7 +147,7 @@ func readRecords(in io.Reader, load func(recordKind, []byte) error) error {
 	}
 	sum := r.sum.Sum(nil)
 	got := make([]byte, len(sum))
-	if err := r.full(got); err != nil {
+	if err := r.readFull(got); err != nil {
 		return err
 	}
 	if !bytes.Equal(got, sum) {
@@ -161,22 +162,22 @@ func readRecords(in io.Reader, load func(recordKind, []byte) error) error {
 // loader is a state being read from a snapshot.
 type loader struct {
 	*state
-	head  headerRecord
-	names map[placement.NodeID]placement.NodeID // interned node ids
-	at    map[placement.NodeID]*nodeEntry       // entries of state.on
+	head        headerRecord
+	names       map[placement.NodeID]placement.NodeID // interned node ids
+	nodeEntries map[placement.NodeID]*nodeEntry       // a cache of the entries of state.byNode
 
 	lenient bool // skip what a later build has added
 }
 
 func newLoader() *loader {
 	return &loader{
-		state: newState(), names: map[placement.NodeID]placement.NodeID{}, at: map[placement.NodeID]*nodeEntry{},
+		state: newState(), names: map[placement.NodeID]placement.NodeID{}, nodeEntries: map[placement.NodeID]*nodeEntry{},
 	}
 }
 
 // decode decodes a record that [ReadOutline] needs.
 func (s *loader) decode(body []byte, rec any) error {
-	if s.lenient && modes.lenient.Unmarshal(body, rec) == nil {
+	if s.lenient && cborModes.lenient.Unmarshal(body, rec) == nil {
 		return nil
 	}
 	return decodeRecord(body, rec)
@@ -252,7 +253,7 @@ func (s *loader) load(kind recordKind, body []byte) error {
 // before.
 func (s *loader) loadUnlisted(x UnlistedCopy) {
 	s.unlisted.set(x)
-	if c := s.withCopies(x.Chain); c != nil && s.level >= feature.Adoption {
+	if c := s.nonPoolChain(x.Chain); c != nil && s.level >= feature.Adoption {
 		s.setForeign(c) // this state is not shared yet
 	}
 }
@@ -273,7 +274,7 @@ func (s *loader) loadChains(body []byte) error {
 	}
 	for _, r := range f.Specs {
 		spec := r.spec()
-		f.specs = append(f.specs, s.specs.share(&spec))
+		f.specs = append(f.specs, s.specs.intern(&spec))
 	}
 	for range f.IDs {
 		c, err := f.next()
@@ -288,24 +289,24 @@ func (s *loader) loadChains(body []byte) error {
 	return nil
 }
 
-// add adds a chain. Chains arrive in id order, so every list grows at its end. That is
-// faster than state.account.
+// add adds a chain. Chains arrive in id order, so every list grows at its end. That is faster than
+// state.reindexChain.
 func (s *loader) add(c *placement.Chain) {
 	s.chains.Load(c.ID, c)
 	s.addMember(c)
 	s.chainMemory += memoryOfChain(c.ID, c.Spec)
 	for i := range c.Holders {
 		h := &c.Holders[i]
-		n := s.at[h.Node]
+		n := s.nodeEntries[h.Node]
 		if n == nil {
-			n = s.on.writable(h.Node)
-			s.at[h.Node] = n
+			n = s.byNode.writable(h.Node)
+			s.nodeEntries[h.Node] = n
 		}
 		n.chains.Load(c.ID, struct{}{})
 		n.usage, n.uses = n.usage.Add(holderUsage(c, h)), n.uses.Add(c.Spec.Uses, +1)
 	}
 	s.countMoves(c, +1)
-	s.timers = max(s.timers, timersOf(c, &s.config))
+	s.timersUntil = max(s.timersUntil, lastTimerEnd(c, &s.config))
 }
 
 // compact copies a tree to free unused memory: loading in order leaves half-empty nodes.
@@ -334,7 +335,7 @@ func decodeInto[T any](body []byte, set func(*T)) error {
 }
 
 func decodeRecord(body []byte, rec any) error {
-	if err := modes.dec.Unmarshal(body, rec); err != nil {
+	if err := cborModes.dec.Unmarshal(body, rec); err != nil {
 		return fmt.Errorf("%w: a record cannot be read: %w", errSnapshot, err)
 	}
 	return nil
@@ -347,7 +348,7 @@ func (s *state) setHeader(h *headerRecord) error {
 	s.clusterID, s.name, s.lineage, s.level = h.ClusterID, h.Name, h.Lineage, h.Level
 	s.rev, s.index, s.term, s.now = h.Revision, h.Index, h.Term, h.Now
 	s.config, s.configGen = placement.Config(h.Config), h.ConfigGen
-	s.freezing, s.pause = (*placement.Freeze)(h.Freeze), (*placement.RepairPause)(h.Pause)
+	s.freeze, s.pause = (*placement.Freeze)(h.Freeze), (*placement.RepairPause)(h.Pause)
 	s.guard, s.past.recoveries = h.Guard, h.Recovered
 	s.heartbeat = h.Heartbeat.heartbeat()
 	s.owners.ttlMax, s.pools.held = h.LeaseMax, h.Pools.Held
@@ -360,15 +361,15 @@ func (s *state) setHeader(h *headerRecord) error {
 	s.flows = h.Flows
 	s.forced = convert(h.Forced, func(f forcedRecord) placement.Forced { return placement.Forced(f) })
 	s.changes = ring[Change]{}
-	s.changesCut = s.rev // changes before a snapshot are not kept: readers must list again
-	s.swept = s.now / placement.Time(time.Second)
+	s.changesSince = s.rev // changes before a snapshot are not kept: readers must list again
+	s.lastSweep = s.now / placement.Time(time.Second)
 	return nil
 }
 
-// complete checks that the snapshot had all records that its header counts.
-func (s *loader) complete() error {
+// finish checks that the snapshot had all records that its header counts.
+func (s *loader) finish() error {
 	s.chains = compact(s.chains)
-	s.on.nodes.Scan(func(_ placement.NodeID, n *nodeEntry) bool {
+	s.byNode.nodes.Scan(func(_ placement.NodeID, n *nodeEntry) bool {
 		n.chains = compact(n.chains)
 		return true
 	})

@@ -104,7 +104,7 @@ func TestOutlineOfLaterBuild(t *testing.T) {
 		if kind == recHeader {
 			fields[4] = cbor.RawMessage{Level + 1}
 		}
-		body, err := modes.enc.Marshal(fields)
+		body, err := cborModes.enc.Marshal(fields)
 		if err != nil {
 			t.Fatal(err)
 		}

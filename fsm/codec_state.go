@@ -21,8 +21,8 @@ type holderRecord struct {
 	Phase       placement.Phase  `cbor:"3,keyasint"`
 	Lost        bool             `cbor:"4,keyasint,omitempty"`
 	Unconfirmed bool             `cbor:"5,keyasint,omitempty"`
-	Unsaved     bool             `cbor:"10,keyasint,omitempty"` // level 14
-	Interrupted bool             `cbor:"11,keyasint,omitempty"` // level 15
+	Unsaved     bool             `cbor:"10,keyasint,omitempty"` // since feature level 14
+	Interrupted bool             `cbor:"11,keyasint,omitempty"` // since feature level 15
 	Since       placement.Time   `cbor:"6,keyasint,omitempty"`
 	Source      placement.NodeID `cbor:"7,keyasint,omitempty"`
 	SHA256      string           `cbor:"8,keyasint,omitempty"`
@@ -46,7 +46,7 @@ type moveRecord struct {
 	ScoreTo    placement.Score     `cbor:"14,keyasint,omitempty"`
 	Unbudgeted bool                `cbor:"15,keyasint,omitempty"`
 
-	Rate        int64          `cbor:"16,keyasint,omitempty"` // this and the following: level 13
+	Rate        int64          `cbor:"16,keyasint,omitempty"` // from here on: feature level 13
 	Marked      placement.Time `cbor:"17,keyasint,omitempty"`
 	MarkedBytes int64          `cbor:"18,keyasint,omitempty"`
 	Relief      bool           `cbor:"19,keyasint,omitempty"`
@@ -90,9 +90,9 @@ type chainRecord struct {
 	ReturnBans     []returnBanRecord    `cbor:"15,keyasint,omitempty"`
 	AwaitsContent  bool                 `cbor:"16,keyasint,omitempty"`
 	Foreign        []placement.NodeID   `cbor:"17,keyasint,omitempty"`
-	PinnedUntil    placement.Time       `cbor:"18,keyasint,omitempty"` // level 3
-	Key            string               `cbor:"19,keyasint,omitempty"` // level 10
-	LastResort     []placement.NodeID   `cbor:"20,keyasint,omitempty"` // level 15
+	PinnedUntil    placement.Time       `cbor:"18,keyasint,omitempty"` // since feature level 3
+	Key            string               `cbor:"19,keyasint,omitempty"` // since feature level 10
+	LastResort     []placement.NodeID   `cbor:"20,keyasint,omitempty"` // since feature level 15
 }
 
 func chainToRecord(c *placement.Chain) chainRecord {
@@ -151,19 +151,19 @@ type nodeRecord struct {
 	Falls             []placement.Time      `cbor:"24,keyasint,omitempty"`
 	FailedPulls       []placement.ChainID   `cbor:"25,keyasint,omitempty"`
 	Listed            placement.Revision    `cbor:"26,keyasint,omitempty"`
-	Absence           *absenceRecord        `cbor:"27,keyasint,omitempty"` // level 3
-	Drain             *drainRecord          `cbor:"28,keyasint,omitempty"` // level 3
-	Surveyed          placement.Revision    `cbor:"29,keyasint,omitempty"` // level 6
-	Rack              string                `cbor:"30,keyasint,omitempty"` // this and the following: level 7
+	Absence           *absenceRecord        `cbor:"27,keyasint,omitempty"` // since feature level 3
+	Drain             *drainRecord          `cbor:"28,keyasint,omitempty"` // since feature level 3
+	Surveyed          placement.Revision    `cbor:"29,keyasint,omitempty"` // since feature level 6
+	Rack              string                `cbor:"30,keyasint,omitempty"` // from here on: feature level 7
 	Resources         []resourceRecord      `cbor:"31,keyasint,omitempty"`
 	LoadCapacity      placement.Amount      `cbor:"32,keyasint,omitempty"`
-	Conditions        []conditionRecord     `cbor:"33,keyasint,omitempty"` // level 8
-	NonVoter          bool                  `cbor:"34,keyasint,omitempty"` // level 8
-	PullRate          int64                 `cbor:"35,keyasint,omitempty"` // this and the following: level 13
+	Conditions        []conditionRecord     `cbor:"33,keyasint,omitempty"` // since feature level 8
+	NonVoter          bool                  `cbor:"34,keyasint,omitempty"` // since feature level 8
+	PullRate          int64                 `cbor:"35,keyasint,omitempty"` // from here on: feature level 13
 	Relief            reliefRecord          `cbor:"36,keyasint,omitzero"`
 	Arrivals          []arrivalRecord       `cbor:"37,keyasint,omitempty"`
 	CrawlsUntil       placement.Time        `cbor:"38,keyasint,omitempty"`
-	Intake            reliefRecord          `cbor:"39,keyasint,omitzero"` // level 14
+	Intake            reliefRecord          `cbor:"39,keyasint,omitzero"` // since feature level 14
 }
 
 type drainRecord struct {
@@ -288,17 +288,17 @@ type unlistedRecord struct {
 	SizeBytes int64             `cbor:"5,keyasint,omitempty"`
 	Verdict   CopyVerdict       `cbor:"6,keyasint"`
 	Foreign   bool              `cbor:"7,keyasint,omitempty"`
-	Order     Order             `cbor:"8,keyasint,omitempty"` // level 6
-	Data      string            `cbor:"9,keyasint,omitempty"` // level 12
+	Order     Order             `cbor:"8,keyasint,omitempty"` // since feature level 6
+	Data      string            `cbor:"9,keyasint,omitempty"` // since feature level 12
 
-	Doubted bool   `cbor:"10,keyasint,omitempty"` // level 12
-	Origin  string `cbor:"11,keyasint,omitempty"` // this and the following: level 13
+	Doubted bool   `cbor:"10,keyasint,omitempty"` // since feature level 12
+	Origin  string `cbor:"11,keyasint,omitempty"` // from here on: feature level 13
 	Purged  bool   `cbor:"12,keyasint,omitempty"`
 
-	Expires  placement.Time `cbor:"13,keyasint,omitempty"` // this and the following: level 14
+	Expires  placement.Time `cbor:"13,keyasint,omitempty"` // from here on: feature level 14
 	GivesWay bool           `cbor:"14,keyasint,omitempty"`
 
-	Interrupted bool `cbor:"15,keyasint,omitempty"` // level 15
+	Interrupted bool `cbor:"15,keyasint,omitempty"` // since feature level 15
 }
 
 type tombstoneRecord struct {
@@ -330,7 +330,7 @@ type heartbeatRecord struct {
 	Since   placement.Time `cbor:"3,keyasint"`
 }
 
-func recordHeartbeat(h placement.Heartbeat) *heartbeatRecord {
+func heartbeatToRecord(h placement.Heartbeat) *heartbeatRecord {
 	if h == (placement.Heartbeat{}) {
 		return nil
 	}
@@ -350,7 +350,7 @@ type pauseRecord struct {
 	Nodes []placement.NodeID `cbor:"3,keyasint"`
 }
 
-// resultRecord is a remembered answer. Of a batch it has only the refused items, grouped by
+// resultRecord is a remembered answer. For a bulk operation it stores only the refused items, grouped by
 // code: 4,096 refusals take 12 KiB (docs/internals/rules.md#s20).
 type resultRecord struct {
 	Code        placement.Code        `cbor:"1,keyasint,omitempty"`

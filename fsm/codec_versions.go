@@ -2,13 +2,13 @@ package fsm
 
 import "github.com/holdfast-cluster/holdfast/placement"
 
-// Records of the snapshot for kept versions. All are of level 6.
+// Records of the snapshot for kept versions. All need feature level 6.
 
 type pastRecord struct {
 	Chain    placement.ChainID  `cbor:"1,keyasint"`
 	Versions []versionRecord    `cbor:"2,keyasint,omitempty"`
 	Refused  []refusedUpload    `cbor:"3,keyasint,omitempty"`
-	Gaps     []gap              `cbor:"4,keyasint,omitempty"`
+	Gaps     []versionGap       `cbor:"4,keyasint,omitempty"`
 	Search   placement.Revision `cbor:"5,keyasint,omitempty"`
 	Chosen   placement.Revision `cbor:"6,keyasint,omitempty"`
 	Fenced   placement.Token    `cbor:"7,keyasint,omitempty"`
@@ -26,7 +26,7 @@ type versionRecord struct {
 	Actor     string              `cbor:"9,keyasint,omitempty"`
 	Reason    string              `cbor:"10,keyasint,omitempty"`
 
-	Data        string             `cbor:"11,keyasint,omitempty"` // this and the following: level 12
+	Data        string             `cbor:"11,keyasint,omitempty"` // from here on: feature level 12
 	Replication *replicationRecord `cbor:"12,keyasint,omitempty"`
 }
 
@@ -36,8 +36,10 @@ type versionCopyRecord struct {
 	Order Order            `cbor:"3,keyasint,omitempty"`
 }
 
-func pastToRecord(p *past) pastRecord {
-	return pastRecord{p.chain, convert(p.versions, versionToRecord), p.refused, p.gaps, p.search, p.chosen, p.fenced}
+func pastToRecord(p *chainPast) pastRecord {
+	return pastRecord{
+		p.chain, convert(p.versions, versionToRecord), p.refused, p.gaps, p.searchSince, p.autoChosen, p.fencedToken,
+	}
 }
 
 func versionToRecord(v Version) versionRecord {
@@ -54,7 +56,7 @@ func versionToRecord(v Version) versionRecord {
 }
 
 func (s *loader) loadPast(r *pastRecord) {
-	s.past.set(&past{r.Chain, convert(r.Versions, s.loadVersion), r.Refused, r.Gaps, r.Search, r.Chosen, r.Fenced})
+	s.past.set(&chainPast{r.Chain, convert(r.Versions, s.loadVersion), r.Refused, r.Gaps, r.Search, r.Chosen, r.Fenced})
 }
 
 func (s *loader) loadVersion(r versionRecord) Version {
@@ -64,7 +66,7 @@ func (s *loader) loadVersion(r versionRecord) Version {
 		Kept:   r.Kept, Expires: r.Expires, Wall: wallFromMs(r.WallMs), Actor: r.Actor, Reason: r.Reason,
 	}
 	if r.Spec != nil {
-		v.Spec = s.specs.share(new(r.Spec.spec()))
+		v.Spec = s.specs.intern(new(r.Spec.spec()))
 	}
 	if v.Spec != nil && v.Spec.Acks != nil {
 		v.Data = r.Data

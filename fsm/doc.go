@@ -1,6 +1,6 @@
-// Package fsm is the replicated state machine. It applies Raft's log entries to chains, nodes and
-// moves, or refuses them. An eviction and its chain's LastRebalance commit in one entry, so
-// cooldowns survive a failover.
+// Package fsm is a part of a Holdfast node: it is the replicated state machine. It applies Raft's log
+// entries to chains, nodes and moves, or refuses them. An eviction and its chain's LastRebalance commit in
+// one entry, so cooldowns survive a failover.
 //
 // [Machine.Apply] takes entries in log order and returns one result per operation. It
 // checks every precondition again, so a decision based on an older state is refused, never
@@ -21,10 +21,10 @@
 //
 //   - ops*: the operations of the log.
 //   - apply*: what each operation checks and changes.
-//   - state*: the tables of the state, and what readers ask of them.
+//   - state*: the tables of the state, and the queries on them.
 //   - codec*: the bytes of log and snapshot.
-//   - restore*: how a saved state is joined with the present one, and with what the disks have.
-//   - audit*, entry: the records of what has happened.
+//   - restore*: how a saved state is merged with the present one, and with the data on the disks.
+//   - audit*, entry: the audit log and the history.
 //
-// This package is a part of a node. To run a node in your program, use package agent.
+// To run a node in your program, use package agent.
 package fsm

@@ -10,14 +10,16 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// Kinds of records in the history that are not decisions of the scheduler. To is the node.
+// Kinds of history records that are not decisions of the scheduler. Their Decision.To names the node
+// concerned.
 const (
 	KindNode   placement.Kind = "node"   // the state of a node has changed
 	KindLeader placement.Kind = "leader" // a leader was elected
 )
 
-// Entry is what one log entry has changed, for a history beside the state: it is longer than
-// the one in the state, and can tell earlier placements. It is immutable.
+// Entry describes what one log entry has changed. Entries feed the history on disk, which reaches further
+// back than the history in the replicated state, and can reconstruct earlier placements. An Entry is
+// immutable.
 type Entry struct {
 	After    uint64             // index of the state before the entry
 	Base     placement.Revision // revision of the state before the entry
@@ -32,7 +34,7 @@ type Entry struct {
 	Acts    []Act
 	Chains  []Earlier[placement.ChainID, placement.Chain]
 	Nodes   []Earlier[placement.NodeID, placement.Node]
-	Outage  *Outage // that of its record of the kind KindNoLeader, or nil
+	Outage  *Outage // set if Records has a KindNoLeader record
 
 	actor string // of the operation being applied
 }
@@ -53,17 +55,17 @@ func (e *Entry) Changes() int {
 
 // Follow makes the machine call follow with every entry that it applies, before the new
 // state is visible. It must be called before the first Apply.
-func (m *Machine) Follow(follow func(*Entry)) { m.follow = follow }
+func (m *Machine) Follow(follow func(*Entry)) { m.onEntry = follow }
 
-// begin starts to collect the changes of an entry.
-func (s *state) begin(followed bool, index, term uint64, wall time.Time) {
+// beginEntry starts to collect the changes of an entry.
+func (s *state) beginEntry(followed bool, index, term uint64, wall time.Time) {
 	if followed {
 		s.entry = &Entry{After: s.index, Base: s.rev, Index: index, Term: term, Wall: wall}
 	}
 }
 
-// end returns the changes of the entry that has been applied.
-func (s *state) end() *Entry {
+// endEntry returns the changes of the entry that has been applied.
+func (s *state) endEntry() *Entry {
 	e := s.entry
 	s.entry, e.Revision, e.At, e.Lineage = nil, s.rev, s.now, s.lineage
 	for i := range e.Records {
@@ -72,10 +74,10 @@ func (s *state) end() *Entry {
 	return e
 }
 
-// chain records a change of a chain, unless it only concerns progress or bookkeeping, or
-// whether a restarted node has confirmed its copies: each restart changes that for all its
-// copies. e may be nil.
-func (e *Entry) chain(id placement.ChainID, was, is *placement.Chain) {
+// noteChain records a change of a chain. It skips changes of progress and bookkeeping. It also skips
+// changes of Holder.Unconfirmed, because every restart of a node sets that flag on all the node's copies. e
+// may be nil.
+func (e *Entry) noteChain(id placement.ChainID, was, is *placement.Chain) {
 	if e == nil || was != nil && is != nil && samePlacement(was, is) {
 		return
 	}
@@ -92,8 +94,8 @@ func samePlacement(a, b *placement.Chain) bool {
 		})
 }
 
-// node records a change of a node's state, eligibility or address. e may be nil.
-func (e *Entry) node(id placement.NodeID, was, is *placement.Node, at placement.Revision) {
+// noteNode records a change of a node's state, eligibility or address. e may be nil.
+func (e *Entry) noteNode(id placement.NodeID, was, is *placement.Node, at placement.Revision) {
 	if e == nil {
 		return
 	}
@@ -131,14 +133,14 @@ func (e *Entry) record(at placement.Revision, kind placement.Kind, node placemen
 	})
 }
 
-// asksForTransfer reports whether the present operation is a client's request for another leader.
+// asksForTransfer reports whether the current operation is a client's request for another leader.
 func (t *tx) asksForTransfer() bool {
 	_, elected := t.op.Body.(*Elected)
-	return elected && t.op.fromClient() && t.level >= feature.Told
+	return elected && t.op.isAudited() && t.level >= feature.Told
 }
 
-// elected records that a node has become the leader, or that a client asks for another leader.
-func (t *tx) elected(b *Elected) Result {
+// recordElection records that a node has become the leader, or that a client asks for another leader.
+func (t *tx) recordElection(b *Elected) Result {
 	if t.asksForTransfer() {
 		t.nextRevision() // an act needs a revision of its own
 		return Result{}
@@ -152,9 +154,10 @@ func (t *tx) elected(b *Elected) Result {
 	return Result{}
 }
 
-// recordFounder records the leader that raises the level of a new cluster, since the first level has no [Elected].
-// The record shares the revision of the raise.
-func (t *tx) recordFounder() {
+// recordFirstLeader adds the first leader of a new cluster to the history. A cluster starts at feature
+// level 1, which has no [Elected] operation, so the leader is recorded when it raises the level. The record
+// has the same revision as that [RaiseLevel].
+func (t *tx) recordFirstLeader() {
 	node, ok := strings.CutPrefix(t.op.Actor, NodeActor(""))
 	if !ok || t.entry == nil {
 		return
@@ -163,13 +166,13 @@ func (t *tx) recordFounder() {
 	t.entry.record(placement.Revision(t.configGen), KindLeader, placement.NodeID(node), why)
 }
 
-// Walk selects entries of a history. The entries and gaps are passed newest first.
+// Walk is a query over the history of entries. Its callbacks get the entries and gaps, newest first.
 type Walk struct {
 	Since time.Time          // only newer entries; zero = all
 	Until time.Time          // only entries up to then, roughly; zero = all
 	Below placement.Revision // only entries that began below this revision; 0 = all
-	Kind  Changed            // only entries near changes of this kind
-	Words []string           // only entries near changes that mention all these ids or words
+	Kind  Changed            // a coarse filter for entries with changes of this kind
+	Words []string           // a coarse filter for entries that mention all these ids or words
 
 	Entry func(*Entry) bool // returns false to stop; the entry may not match exactly
 	Gap   func(Gap) bool    // entries are missing here; returns false to stop
@@ -193,7 +196,7 @@ func (e *Entry) Kinds() (all Changed) {
 			all |= 1 << i
 		}
 	}
-	if e.Outage != nil { // so that it is found among many decisions
+	if e.Outage != nil { // so that a search for node changes finds the outage
 		all |= ChangedNodes
 	}
 	return all

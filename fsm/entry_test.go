@@ -108,11 +108,11 @@ func TestEntriesWithoutSourcesAreRead(t *testing.T) {
 		t.Fatal(err)
 	}
 	var earlier entriesRecord
-	if err := modes.dec.Unmarshal(data, &earlier); err != nil {
+	if err := cborModes.dec.Unmarshal(data, &earlier); err != nil {
 		t.Fatal(err)
 	}
 	earlier.Sources = nil
-	if data, err = modes.enc.Marshal(&earlier); err != nil {
+	if data, err = cborModes.enc.Marshal(&earlier); err != nil {
 		t.Fatal(err)
 	}
 	if back, err := DecodeEntries(data); err != nil || len(back) != len(entries) {

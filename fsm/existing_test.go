@@ -390,9 +390,9 @@ func TestS5ChainCreatedUnderTheGuard(t *testing.T) {
 	r.wants("x", "b:pulling c:pulling repair(→b pulling) repair(→c pulling)")
 }
 
-// S1: after a restore, the copies of a chain that is created again may differ, so it adopts
-// none. Naive: it gets an empty copy, and all data is superfluous. From level 12 on, they also outlast
-// a new content, which has not replaced them.
+// S1: after a restore, the copies of a chain that is created again may differ, so it adopts none. Naive: it
+// gets an empty copy, and all data is superfluous. From feature level 12 on, they also outlast a new
+// content, which has not replaced them.
 func TestS1ContentBesideAnEmptyChain(t *testing.T) {
 	testContentBesideAnEmptyChain(t, placement.ReplicationLevel, 1)
 	testContentBesideAnEmptyChain(t, Level, 0)

@@ -194,7 +194,8 @@ func TestS10Growth(t *testing.T) {
 	reserves(700)
 }
 
-// A further ready report changes nothing if it is of another epoch, about a content, or below level 7.
+// A further ready report changes nothing if it is of another epoch, about a content, or below feature level
+// 7.
 func TestGrowthIsIgnored(t *testing.T) {
 	for name, prepare := range map[string]func(*rig) placement.ReportItem{
 		"level 6": func(*rig) placement.ReportItem { return placement.ReportItem{} },
@@ -219,8 +220,8 @@ func TestGrowthIsIgnored(t *testing.T) {
 	}
 }
 
-// Below level 7 the state takes none of its fields, because older builds could not read its snapshot.
-// Afterwards a node adds them without a new incarnation.
+// Below feature level 7 the state takes none of its fields, because older builds could not read its
+// snapshot. Afterwards a node adds them without a new incarnation.
 func TestGoalsNeedTheirLevel(t *testing.T) {
 	r := goalsRig(t, 6, "a1")
 	r.refuses(placement.Unsupported, NewPutChain("c", placement.Spec{Uses: cpus(1)}))

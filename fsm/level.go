@@ -11,5 +11,5 @@ import "github.com/holdfast-cluster/holdfast/internal/feature"
 // Package internal/feature lists what each level adds.
 const Level = feature.Latest
 
-// newestOperation returns the operation that only a build one level ahead knows.
-func newestOperation(opKind) (operation, bool) { return operation{}, false }
+// nextLevelOperation returns the operation that only a build one level ahead knows.
+func nextLevelOperation(opKind) (operation, bool) { return operation{}, false }

@@ -20,8 +20,8 @@ type Note struct {
 
 func (*Note) kind() opKind { return opNote }
 
-func newestOperation(k opKind) (operation, bool) {
-	return applied(func(*tx, *Note) Result {
+func nextLevelOperation(k opKind) (operation, bool) {
+	return handledBy(func(*tx, *Note) Result {
 		return refuse(placement.Unsupported, "a note has no effect")
 	}), k == opNote
 }

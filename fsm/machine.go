@@ -17,17 +17,19 @@ var ErrFatal = errors.New("the replicated state cannot continue")
 
 // Machine holds the replicated state. Create it with [New].
 type Machine struct {
-	state  any // see stateOf
-	view   atomic.Pointer[View]
-	follow func(*Entry) // see Follow
+	state   any // a *state; stateOf explains why the field is untyped
+	view    atomic.Pointer[View]
+	onEntry func(*Entry) // called for each applied entry; see Follow
 }
 
-// stateOf returns the state of a machine. A typed field or a method would show its maps to importers; see [tree].
+// stateOf returns the state of a machine. With a typed field or a method, every importing package would
+// compile the state's generic B-trees again; see [tree].
 func stateOf(m *Machine) *state {
 	return m.state.(*state) //nolint:errcheck,forcetypeassert // it has no other type
 }
 
-// New returns a machine with the empty state, to which Genesis must be applied first.
+// New returns a machine with the empty state. The cluster's initial entry, [Genesis], must be applied
+// first.
 func New() *Machine {
 	m := &Machine{state: newState()}
 	m.publish(nil)
@@ -45,25 +47,25 @@ func (m *Machine) publish(before *View) {
 	}
 }
 
-// View is the immutable state at one index: what placement needs, and what only readers
-// need.
+// View is the immutable state at one log index. It extends [placement.View], which the placement rules
+// read, with tables such as the decision history, the audit log and the tombstones.
 type View struct {
 	placement.View
 
-	decisions   ring[placement.Record]
-	acts        ring[Act]
-	changes     ring[Change]
-	unlisted    unlistedCopies
-	tombstones  tree[placement.ChainID, Tombstone]
-	requests    tree[string, *request]
-	past        pastTable
-	pools       *poolTable // nil = it is empty
-	churn       churnBuckets
-	flows       []Flow
-	changesCut  placement.Revision
-	timers      placement.Time
-	chainMemory int64
-	next        chan struct{}
+	decisions    ring[placement.Record]
+	acts         ring[Act]
+	changes      ring[Change]
+	unlisted     unlistedCopies
+	tombstones   tree[placement.ChainID, Tombstone]
+	requests     tree[string, *request]
+	past         pastTable
+	pools        *poolTable // nil if the pool table is empty
+	churn        churnBuckets
+	flows        []Flow
+	changesSince placement.Revision
+	timersUntil  placement.Time
+	chainMemory  int64
+	next         chan struct{}
 }
 
 // Next returns a channel that is closed when there is a newer view.
@@ -73,10 +75,10 @@ func (v *View) Next() <-chan struct{} { return v.next }
 // returns false. ChangedSince returns false if changes since then are no longer kept; the
 // caller must then list everything again.
 func (v *View) ChangedSince(since placement.Revision, visit func(Change) bool) bool {
-	if since < v.changesCut || since > v.Revision {
+	if since < v.changesSince || since > v.Revision {
 		return false
 	}
-	for i := v.changes.from(since + 1); i < v.changes.len() && visit(v.changes.at(i).value); i++ {
+	for i := v.changes.search(since + 1); i < v.changes.len() && visit(v.changes.at(i).value); i++ {
 	}
 	return true
 }
@@ -97,15 +99,15 @@ func (v *View) Touched(since placement.Revision, chain func(placement.ChainID), 
 	})
 }
 
-// Decisions calls visit for each record of the history before that revision (0 = all),
-// newest first, until visit returns false.
+// Decisions calls visit for each record in the decision history whose revision is below before (0 = no
+// limit), newest first, until visit returns false.
 func (v *View) Decisions(before placement.Revision, visit func(*placement.Record) bool) {
-	v.decisions.newest(before, visit)
+	v.decisions.descend(before, visit)
 }
 
 // TimersUntil returns an upper bound of the cluster time at which the last cooldown,
 // backoff or quarantine of a chain ends.
-func (v *View) TimersUntil() placement.Time { return v.timers }
+func (v *View) TimersUntil() placement.Time { return v.timersUntil }
 
 // Decided returns the revision of the newest record of the history, or 0 if the history is empty.
 func (v *View) Decided() placement.Revision {
@@ -151,15 +153,15 @@ func (v *View) ReportedChains(first placement.ChainID, visit func(placement.Chai
 	}
 }
 
-// CopiesToAdopt returns the copies that a chain would adopt if it were created now, at most
-// one per node, all with the same bytes. If [PutChain] with the same from would be refused,
-// it returns the refusal. If they have Data, the chain must have acks.
+// CopiesToAdopt returns the existing copies that a chain would adopt if it were created now: at most one
+// per node, all with the same bytes. The argument from has the meaning of [PutChain].From. If PutChain
+// would be refused, CopiesToAdopt returns the refusal. Only a database can adopt copies whose Data is set.
 func (v *View) CopiesToAdopt(id placement.ChainID, from placement.NodeID) ([]UnlistedCopy, placement.Verdict) {
 	hasAcks := func(s UnlistedCopy) bool { return s.Data != "" && s.Foreign }
-	if slices.ContainsFunc(v.unlisted.ofUse(id, v.tombstones), hasAcks) {
+	if slices.ContainsFunc(v.unlisted.usable(id, v.tombstones), hasAcks) {
 		return v.unlisted.dataToAdopt(id, from, v.FeatureLevel)
 	}
-	return v.unlisted.existing(id, from, v.tombstones)
+	return v.unlisted.adoptable(id, from, v.tombstones)
 }
 
 // OrphanCount returns the number of copies that only an operator can adopt or delete.

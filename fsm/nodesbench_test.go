@@ -23,7 +23,7 @@ func BenchmarkHalfTheNodesFail(b *testing.B) {
 			apply := func(ops []Op) {
 				for part := range slices.Chunk(ops, BatchOpsMax) {
 					v := r.m.View()
-					r.m.do(v.Index+1, v.Term, &Batch{Level: Level, Now: r.now, Ops: part})
+					r.m.applyBatch(v.Index+1, v.Term, &Batch{Level: Level, Now: r.now, Ops: part})
 				}
 			}
 			apply(join)

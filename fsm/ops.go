@@ -38,16 +38,16 @@ type Body interface{ kind() opKind }
 // NodeActor returns the actor of operations that a node requests itself.
 func NodeActor(id placement.NodeID) string { return "node:" + string(id) }
 
-// Genesis creates the cluster. It must be the first operation.
+// Genesis is the cluster's initial entry: it sets the id, name and lineage. It must be the first operation.
 type Genesis struct {
 	ClusterID string `cbor:"1,keyasint"`
 	Name      string `cbor:"2,keyasint"`
 	Lineage   string `cbor:"3,keyasint"`
 }
 
-// Announce says that a process of a node has started. The result contains the node's new
-// incarnation; its copies are unconfirmed until its inventory arrives (docs/internals/rules.md#s2).
-// Announcing the same Process again only updates the node's description.
+// Announce registers a newly started process of a node. The result contains the node's new incarnation. The
+// node's copies are unconfirmed until it has reported its inventory, the list of the copies on its disk
+// (docs/internals/rules.md#s2). Announcing the same Process again only updates the node's description.
 type Announce struct {
 	Node          placement.NodeID `cbor:"1,keyasint"`
 	Instance      string           `cbor:"2,keyasint"`
@@ -61,11 +61,11 @@ type Announce struct {
 	FeatureLevel  int              `cbor:"10,keyasint"`
 	Numbers       []numberRecord   `cbor:"11,keyasint,omitempty"` // numeric capabilities
 	Texts         []labelRecord    `cbor:"12,keyasint,omitempty"` // text capabilities
-	// Ended is an earlier process of the node that is known to have ended. What it owned is
-	// free at once. 0 = none. Level 4.
+	// Ended is an earlier process of the node that is known to have exited, or 0. The chains that this process
+	// owned are freed without waiting for its lease. Added in feature level 4.
 	Ended placement.Incarnation `cbor:"13,keyasint,omitempty"`
 
-	// These are known from level 7 on; see [Announce.AtLevel].
+	// The next three fields need feature level 7; see [Announce.AtLevel].
 	Rack         string           `cbor:"14,keyasint,omitempty"`
 	Resources    []resourceRecord `cbor:"15,keyasint,omitempty"`
 	LoadCapacity placement.Amount `cbor:"16,keyasint,omitempty"`
@@ -97,7 +97,7 @@ type Leave struct {
 	Incarnation placement.Incarnation `cbor:"3,keyasint,omitempty"` // 0 = any: older builds do not set it
 }
 
-// RemoveNode removes a node that is dead or has left or, from level 8 on, is drained.
+// RemoveNode removes a node that is dead or has left or, from feature level 8 on, is drained.
 type RemoveNode struct {
 	Node          placement.NodeID `cbor:"1,keyasint"`
 	AllowDataLoss bool             `cbor:"2,keyasint,omitempty"`
@@ -123,17 +123,17 @@ type PutChain struct {
 	Spec         specRecord           `cbor:"2,keyasint"`
 	IfGeneration placement.Generation `cbor:"3,keyasint,omitempty"` // 0 = any
 	CreateOnly   bool                 `cbor:"4,keyasint,omitempty"`
-	// From names the node whose existing copy becomes the chain's content. It is needed
-	// only if the reported copies differ. Level 2.
+	// From names the node whose existing copy becomes the chain's content. It is needed only if the reported
+	// copies differ. Added in feature level 2.
 	From placement.NodeID `cbor:"5,keyasint,omitempty"`
-	// KeepOwned ignores Spec.Owned if the chain exists: whether it has an owner does not
-	// change. Level 4.
+	// KeepOwned ignores Spec.Owned if the chain exists: whether it has an owner does not change. Added in
+	// feature level 4.
 	KeepOwned bool `cbor:"6,keyasint,omitempty"`
-	// KeepUses and KeepIsolate do the same for Spec.Uses and Spec.Isolate, so that a client that
-	// does not know these fields cannot clear them. Level 7.
+	// KeepUses and KeepIsolate do the same for Spec.Uses and Spec.Isolate, so that a client that does not know
+	// these fields cannot clear them. Added in feature level 7.
 	KeepUses    bool `cbor:"7,keyasint,omitempty"`
 	KeepIsolate bool `cbor:"8,keyasint,omitempty"`
-	// KeepOnSilence does the same for Spec.OnSilence. Level 12.
+	// KeepOnSilence does the same for Spec.OnSilence. Added in feature level 12.
 	KeepOnSilence bool `cbor:"9,keyasint,omitempty"`
 }
 
@@ -186,37 +186,40 @@ type Force struct {
 	To    placement.NodeID  `cbor:"3,keyasint,omitempty"`
 }
 
-// CommitContent makes bytes that the named holders have stored the current content of a
-// chain (docs/internals/rules.md#s3).
+// CommitContent makes an upload the current content of a chain, after the named holders have stored it
+// (docs/internals/rules.md#s3).
 type CommitContent struct {
 	Chain   placement.ChainID  `cbor:"1,keyasint"`
 	Base    placement.Revision `cbor:"2,keyasint,omitempty"` // the version it replaces, 0 = none
 	SHA256  string             `cbor:"3,keyasint"`
 	Size    int64              `cbor:"4,keyasint"`
 	Holders []StoredCopy       `cbor:"5,keyasint"`
-	// Lineage is that of the state for which the bytes were stored: after a restore,
-	// versions, epochs and incarnations may match by accident. "" = any. Level 2.
+	// Lineage is the cluster's lineage when the upload was stored, or "" to skip the check. It rejects an
+	// upload from before a restore, whose versions, epochs and incarnations may match by accident. Added in
+	// feature level 2.
 	Lineage string `cbor:"6,keyasint,omitempty"`
-	// Token is that of the chain's owner. 0 = the chain has none. Level 4.
+	// Token is the fencing token of the chain's owner, or 0 if the chain has no owner. Added in feature level
+	// 4.
 	Token placement.Token `cbor:"7,keyasint,omitempty"`
 }
 
-// AwaitContent says that a client is about to write new content to a chain without live
-// copies. The chain's holders then wait for the bytes instead of pulling them. Level 2.
+// AwaitContent says that a client is about to write new content to a chain without live copies. The chain's
+// holders then wait for the bytes instead of pulling them. Added in feature level 2.
 type AwaitContent struct {
 	Chain placement.ChainID `cbor:"1,keyasint"`
 }
 
-// Elected says that a node has become the leader. It is the first operation of a term, for
-// the history only. Level 3.
+// Elected says that a node has become the leader. It is the first operation of a term, for the history
+// only. Added in feature level 3.
 //
-// From level 14 on, an Elected with the key of a client's request says that the client asks for
+// From feature level 14 on, an Elected with the key of a client's request says that the client asks for
 // Node to lead, or for any other voter if Node is "". It is for the audit only.
 type Elected struct {
 	Node placement.NodeID `cbor:"1,keyasint"`
 }
 
-// StoredCopy names a holder that stored bytes, and the assignment under which it did.
+// StoredCopy names a holder that has stored an upload, with the holder's incarnation and epoch at that
+// time.
 type StoredCopy struct {
 	Node        placement.NodeID      `cbor:"1,keyasint"`
 	Incarnation placement.Incarnation `cbor:"2,keyasint"`
@@ -228,7 +231,8 @@ type RaiseLevel struct {
 	Level int `cbor:"1,keyasint"`
 }
 
-// ReleaseGuard ends the guard that a restore set (docs/internals/rules.md#s5).
+// ReleaseGuard ends the restore guard early. After a restore, the guard holds back drops, moves and repairs
+// until all nodes have reported their copies (docs/internals/rules.md#s5).
 type ReleaseGuard struct{}
 
 // PurgeOrphan lets a node delete a copy of a chain that the state does not know.
@@ -240,8 +244,8 @@ type PurgeOrphan struct {
 // Result is the result of one operation.
 type Result struct {
 	Code        placement.Code        // empty = accepted
-	Detail      string                // with Invalid, "field: " leads if one is at fault; snapshots store this form
-	Revision    placement.Revision    // the counter after the operation
+	Detail      string                // why it was refused; starts with "field: " if a field is invalid
+	Revision    placement.Revision    // the state's revision after the operation
 	Created     bool                  // PutChain, PutPool, JoinPool: it did not exist before
 	Chain       *placement.Chain      // the chain after this operation, if it concerns one
 	Incarnation placement.Incarnation // Announce, JoinPool
@@ -253,7 +257,8 @@ type Result struct {
 // OK reports whether the operation was accepted.
 func (r Result) OK() bool { return r.Code == placement.Accepted }
 
-// CopyVerdict is the verdict on a copy that the state does not list (docs/internals/rules.md#s1).
+// CopyVerdict says what happens to a copy that a node has reported, but that is not among a chain's holders
+// (docs/internals/rules.md#s1).
 type CopyVerdict string
 
 // Verdicts on unlisted copies. An orphan belongs to a chain that the state does not know;
@@ -272,7 +277,7 @@ type CopyAnswer struct {
 	Verdict CopyVerdict
 }
 
-// UnlistedCopy is a copy that a node reported and the state does not list.
+// UnlistedCopy is a copy that a node has reported on its disk, but that no chain lists among its holders.
 type UnlistedCopy struct {
 	Node      placement.NodeID
 	Chain     placement.ChainID
@@ -281,18 +286,21 @@ type UnlistedCopy struct {
 	SizeBytes int64
 	Verdict   CopyVerdict
 	Foreign   bool   // not made by this cluster
-	Order     Order  // level 6
-	Data      string // the [placement.Replication].ID, if the chain has acks; level 12
-	// Doubted marks a copy that its node had before it joined, or before a restore or recovery, and that is no
-	// kept version. No other copy is known to replace it, so it stays until it is adopted or purged. Level 12.
+	Order     Order  // since feature level 6
+	Data      string // the [placement.Replication].ID of a database's copy; feature level 12
+	// Doubted marks a copy of unknown history: its node had it before joining, or before a restore or
+	// recovery, and it belongs to no kept [Version]. Nothing proves that another copy replaces it, so it stays
+	// until it is adopted or purged. Added in feature level 12.
 	Doubted bool
 	Origin  string // the id of the cluster that made a foreign copy, if known; level 13
 	Purged  bool   // an operator has purged this copy with an Origin
-	// Expires is when the copy is erased, if it is kept because it was [placement.Holder].Unsaved. Such a copy is
-	// also Doubted. Level 14.
+	// Expires is when the copy is erased. It is set only for a copy that is kept because it may have a former
+	// owner's unsaved writes ([placement.Holder].Unsaved). Such a copy is also Doubted. Added in feature level
+	// 14.
 	Expires  placement.Time
-	GivesWay bool // its node may get a new copy of the chain before that, because no other node could
-	// Interrupted says that no hand-over of the copy has failed; see [placement.Chain].LastResort. Level 15.
+	GivesWay bool // a new copy may replace this one before Expires, for lack of another target
+	// Interrupted says that the copy is unsaved for a reason other than a failed hand-over, such as a crash;
+	// see [placement.Chain].LastResort. Added in feature level 15.
 	Interrupted bool
 }
 
@@ -327,5 +335,5 @@ const (
 	ChangeVersions ChangeKind = "versions" // the kept versions of a chain, which keeps its revision, too
 	ChangeSize     ChangeKind = "size"     // the size of a copy; its chain keeps its revision, too
 	ChangePool     ChangeKind = "pool"     // a pool's settings or brake
-	ChangeWorker   ChangeKind = "worker"   // a session has begun, stops, has ended, or has another list; the id is POOL:ID
+	ChangeWorker   ChangeKind = "worker"   // a worker's session or list of chains; the id is POOL:ID
 )

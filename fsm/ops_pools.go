@@ -6,12 +6,13 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// The operations of this file are of [placement.PoolsLevel]; docs/internals/rules.md#workers has the
-// rules. Those with items take at most [ItemsMax], and their result has a code for each. [ExpireLease]
-// ends a session and frees its chains. [HandOver] asks a worker to yield, and [SetLoads] commits its
+// This file has the operations on pools and workers, which need [placement.PoolsLevel]
+// (docs/internals/rules.md#workers). An operation with Items takes at most [ItemsMax], and its result has a
+// code for each item. Three operations from other files also apply to workers: [ExpireLease] ends a session
+// and frees its chains, [HandOver] asks a worker to give a chain back, and [SetLoads] commits measured
 // loads.
 
-// PutPool creates a pool with the chains of its slots, or changes its ChainsMax and its settings.
+// PutPool creates a pool and one chain for each of its slots, or changes the pool's ChainsMax and settings.
 type PutPool struct {
 	Pool       placement.PoolID  `cbor:"1,keyasint"`
 	Slots      int               `cbor:"2,keyasint,omitempty"`
@@ -19,9 +20,9 @@ type PutPool struct {
 	OnSilence  placement.Silence `cbor:"4,keyasint"`
 	ChainsMax  int               `cbor:"5,keyasint,omitempty"`
 	CreateOnly bool              `cbor:"6,keyasint,omitempty"`
-	// Settings is nil if they stay as they are; see [PutPool.WithSettings].
+	// Settings is nil to leave the pool's settings unchanged; see [PutPool.WithSettings].
 	Settings *poolSettingsRecord `cbor:"7,keyasint,omitempty"`
-	// IfGeneration is the generation that the pool must have; 0 = any, or no pool. It needs level 13.
+	// IfGeneration is the generation that the pool must have; 0 = any, or no pool. It needs feature level 13.
 	IfGeneration placement.Generation `cbor:"8,keyasint,omitempty"`
 }
 
@@ -31,7 +32,8 @@ type DeletePool struct {
 	IfGeneration placement.Generation `cbor:"2,keyasint,omitempty"` // as in [PutPool]
 }
 
-// JoinPool begins a session, unless the process has one. The result has its id as Incarnation.
+// JoinPool begins a session for a worker process, unless the process has one. Result.Incarnation is the
+// session's id.
 type JoinPool struct {
 	Pool    placement.PoolID      `cbor:"1,keyasint"`
 	Process placement.ProcessHash `cbor:"2,keyasint"`
@@ -43,10 +45,10 @@ type JoinPool struct {
 	// These need [placement.PoolSettingsLevel].
 	Weight    int64  `cbor:"7,keyasint,omitempty"`
 	ChainsMax int    `cbor:"8,keyasint,omitempty"`
-	NotReady  string `cbor:"9,keyasint,omitempty"` // why; "" = it is ready
+	NotReady  string `cbor:"9,keyasint,omitempty"` // why the worker is not ready; "" = ready
 }
 
-// StopWorker asks a worker for all its chains. Its session ends as soon as it owns none.
+// StopWorker asks a worker to give back all its chains. The session ends as soon as the worker owns none.
 type StopWorker struct {
 	Session placement.Incarnation `cbor:"1,keyasint"`
 }
@@ -62,59 +64,65 @@ type Grant struct {
 	To    placement.Incarnation `cbor:"2,keyasint"`
 }
 
-// ReleaseChains gives back chains of one session. A chain of another one is refused.
+// ReleaseChains gives back chains that a worker's session owns. An item that the session does not own is
+// refused.
 type ReleaseChains struct {
 	Session placement.Incarnation `cbor:"1,keyasint"`
 	Items   []WorkerRelease       `cbor:"2,keyasint"`
 }
 
-// WorkerRelease gives back one chain. If the worker was not asked to, others are preferred for a while.
+// WorkerRelease gives back one chain. If the worker was not asked to, the chain prefers other workers for a
+// while.
 type WorkerRelease struct {
 	Chain placement.ChainID `cbor:"1,keyasint"`
 	Token placement.Token   `cbor:"2,keyasint"`
 	Idle  bool              `cbor:"3,keyasint,omitempty"` // delete the chain if it was created on demand
-	// To is the next owner, if it can be; 0 = none. Only the leader knows who has a lease, so
-	// [placement.Owner.To] alone grants nothing.
+	// To is the session that gets the chain next, if it is eligible; 0 = none. The state machine cannot simply
+	// use [placement.Owner.To], because only the leader knows which workers have a valid lease.
 	To placement.Incarnation `cbor:"4,keyasint,omitempty"`
 }
 
-// RevokeChains takes chains off the lists of workers that have not yielded in time.
+// RevokeChains withdraws chains from workers that have not given them back in time. The chains get no new
+// owner until the worker releases them, its session ends, or [FreeChains] follows.
 type RevokeChains struct {
 	Items []Ownership `cbor:"1,keyasint"`
 }
 
-// FreeChains frees chains that were revoked a lease ago.
+// FreeChains makes revoked chains vacant. The leader proposes it one lease duration after [RevokeChains].
 type FreeChains struct {
 	Items []Ownership `cbor:"1,keyasint"`
 }
 
-// Ownership names one ownership of a chain.
+// Ownership identifies one grant of a chain by its fencing token.
 type Ownership struct {
 	Chain placement.ChainID `cbor:"1,keyasint"`
 	Token placement.Token   `cbor:"2,keyasint"`
 }
 
-// UseKeys creates the chains of keys and grants each to a worker, or does neither. A chain that exists
-// stays as it is, and its item is accepted.
+// UseKeys creates a chain for each new key of an on-demand pool, and grants the chain to a worker. If that
+// worker cannot own the chain, the chain is not created. An item whose chain exists is accepted, and
+// changes nothing.
 type UseKeys struct {
 	Pool  placement.PoolID `cbor:"1,keyasint"`
 	Items []Use            `cbor:"2,keyasint"`
 }
 
-// Use is the first use of a key.
+// Use is an item of [UseKeys]: a key, and the session that should own the key's new chain.
 type Use struct {
 	Key string                `cbor:"1,keyasint"`
 	To  placement.Incarnation `cbor:"2,keyasint"`
 }
 
-// SetBrake engages the brake of a pool. With For 0, it releases it.
+// SetBrake limits how many chains the remaining workers of a pool get after many workers have fallen
+// silent; see [placement.Brake]. If For is 0, it lifts the limit.
 type SetBrake struct {
 	Pool      placement.PoolID `cbor:"1,keyasint"`
 	For       time.Duration    `cbor:"2,keyasint,omitempty"`
 	ChainsMax int              `cbor:"3,keyasint,omitempty"`
 }
 
-// ResumePools says that no lease from before the restore or recovery that began Lineage is left.
+// ResumePools lets pools grant chains again after the restore or recovery that began Lineage. The leader
+// proposes it once all earlier leases have expired.
 type ResumePools struct {
 	Lineage string `cbor:"1,keyasint"`
 }

@@ -16,8 +16,9 @@ import (
 // ReadSnapshot reads and checks a snapshot. The error says what is wrong with it.
 func ReadSnapshot(in io.Reader) (*View, error) { return readView(in, 0) }
 
-// ReadSnapshotFor is [ReadSnapshot] before a restore. It refuses a state that the servers of the present
-// cluster cannot hold, before it has taken the memory (docs/internals/rules.md#s34).
+// ReadSnapshotFor is like [ReadSnapshot], for a snapshot that is to be restored over the present state. It
+// stops with an error as soon as the snapshot's state is too large for the cluster's servers
+// (docs/internals/rules.md#s34).
 func ReadSnapshotFor(present *View, in io.Reader) (*View, error) {
 	return readView(in, restoreBytesMax(present))
 }
@@ -36,20 +37,22 @@ func Rewrite(saved io.Reader, present *View, lineage string, out io.Writer) erro
 }
 
 // RewriteAt reads a saved snapshot and writes one that can be restored over the present state
-// (docs/internals/rules.md#s5). The result has a new lineage, the identity and nodes of the present
-// cluster, its owners, holds, contents and chains with acks, and the larger of both counters and clocks. All cooldowns
-// restart, no copy is confirmed, and there are no open moves or remembered requests. A guard holds
-// until every node has reported what it has. Restoring may break the invariants acked-is-kept and
-// exactly-once. All sessions of workers end. now is the time of day, which keeps tokens growing
+// (docs/internals/rules.md#s5). now is the wall-clock time, which keeps fencing tokens growing
 // (docs/internals/rules.md#o10).
+//
+// The result has a new lineage, and keeps the present cluster's identity, nodes, owners, holds, contents
+// and databases. Its revision and cluster time are at least those of both states. All cooldowns restart,
+// all copies are unconfirmed, and all worker sessions end. Open moves and remembered requests are dropped.
+// The restore guard is in force until every node has reported its copies. Restoring may break the
+// invariants acked-is-kept and exactly-once.
 //
 // To recover from the loss of a majority, present is the saved state with a new cluster id.
 func RewriteAt(saved io.Reader, present *View, lineage string, now time.Time, out io.Writer) error {
 	return RewriteAs(saved, present, lineage, Act{Wall: now}, out)
 }
 
-// RewriteAs is [RewriteAt] at the time act.Wall. If the act has a name, it is added to the audit, with the
-// settings that change.
+// RewriteAs is like [RewriteAt], with act.Wall as the time. If act.Act is set, the record is added to the
+// audit log, together with the settings that the restore changes.
 func RewriteAs(saved io.Reader, present *View, lineage string, act Act, out io.Writer) error {
 	s, err := readSnapshot(saved, 0)
 	if err != nil {
@@ -61,10 +64,10 @@ func RewriteAs(saved io.Reader, present *View, lineage string, act Act, out io.W
 	if s.level > present.FeatureLevel {
 		return fmt.Errorf("%w: it has feature level %d, but the cluster has %d; upgrade every server first", errSnapshot, s.level, present.FeatureLevel)
 	}
-	if err := checkReserved(new(s.live()), &present.View); err != nil {
+	if err := checkReserved(new(s.liveView()), &present.View); err != nil {
 		return err
 	}
-	from := originOf(s.clusterID, s.lineage, present)
+	from := restoreKindOf(s.clusterID, s.lineage, present)
 	savedOrigin := cmp.Or(s.past.Origin, s.clusterID)
 	savedLineage := s.lineage
 	s.clusterID, s.name, s.lineage = present.ClusterID, present.ClusterName, lineage
@@ -72,16 +75,16 @@ func RewriteAs(saved io.Reader, present *View, lineage string, act Act, out io.W
 	if s.rev = max(s.rev, present.Revision); s.level >= feature.Owners {
 		s.rev = skipToClock(s.rev, act.Wall)
 	}
-	if from == otherCluster { // its clock says nothing about the age of the scores, so they keep the time they had left
+	if from == otherCluster { // cluster times do not compare, so scores keep the time they had left
 		s.delayScores(max(present.Now.Sub(s.now), 0))
 	}
 	s.now = max(s.now, present.Now)
 	s.keepHistory(present, from)
 	s.keepPast(present, from)
 	s.forgetUnlisted(present)
-	s.forgetVoidTombstones(present, from)
+	s.forgetStaleTombstones(present, from)
 	if s.level >= placement.ReplicationLevel && from != ownLog {
-		s.keepReplicated(present)
+		s.keepDatabases(present)
 	}
 	s.keepContents(present, from)
 	s.keepDoubted(present)
@@ -121,19 +124,19 @@ func SettingsRestored(saved, present *View) (before, after string) {
 
 func changedSettings(old, next placement.Config) (before, after string) {
 	var d difference
-	differ(&d, &old, &next)
+	addDiff(&d, &old, &next)
 	return d.before.String(), d.after.String()
 }
 
 // keepNodes replaces the nodes with the present ones, and makes the guard wait for them.
 func (s *state) keepNodes(present *View) {
-	s.guard, s.counted = nil, nil
+	s.guard, s.nodeCounts = nil, nil
 	s.nodes = new(btree.Map[placement.NodeID, *placement.Node])
 	present.Nodes.Ascend("", func(id placement.NodeID, old *placement.Node) bool {
 		n := *old
 		n.Inventoried = false
 		if n.Unreachable != placement.Never {
-			n.Unreachable += s.now - present.Now // the clock has jumped, but no time has passed
+			n.Unreachable += s.now - present.Now // adjust for the jump in cluster time
 		}
 		s.nodes.Set(id, &n)
 		if n.State != placement.NodeLeft { // nodes that left will not report
@@ -153,7 +156,7 @@ func (s *state) forgetUnlisted(present *View) {
 	}
 }
 
-// keepDoubted keeps what the present state knows of the copies that an earlier restore has found.
+// keepDoubted carries the present state's doubted copies over to the restored state.
 func (s *state) keepDoubted(present *View) {
 	for _, x := range present.unlisted.all() {
 		if x.Doubted && x.Verdict != CopyDiscard {
@@ -163,9 +166,9 @@ func (s *state) keepDoubted(present *View) {
 	}
 }
 
-// keepProven records the copies in runners that the present state knows to be those of the restored chains. They
-// have no hash to show it, and would be doubted (docs/internals/rules.md#s38).
-func (s *state) keepProven(present *View, from origin) {
+// keepProven records the runners' copies that the present state knows to belong to the restored chains.
+// These copies have no hash to prove it, and would otherwise be doubted (docs/internals/rules.md#s38).
+func (s *state) keepProven(present *View, from restoreKind) {
 	if s.level < feature.Steady || from != ownSnapshot {
 		return
 	}
@@ -220,15 +223,16 @@ func (s *state) rewriteChains() {
 	}
 }
 
-// Counters above revisionMax would not fit the numbers of all JSON readers.
+// tokensSkipped is how far the revision counter jumps when the wall clock is of no use. revisionMax is the
+// highest integer that is safe in JSON readers that use float64.
 const (
 	tokensSkipped = 1 << 40
 	revisionMax   = 1<<53 - 1
 )
 
-// skipToClock advances the counter far enough that no process of an earlier history, which may
-// still run elsewhere, has a larger token. The clock in microseconds runs faster than any counter,
-// so it is also ahead of histories that began with the same snapshot.
+// skipToClock advances the revision counter to the wall clock in microseconds, so that new fencing tokens
+// exceed those of any owner from before a restore, which may still be running. The clock runs faster than
+// any counter, so it is also ahead of other clusters that were restored from the same snapshot.
 func skipToClock(rev placement.Revision, now time.Time) placement.Revision {
 	if clock := placement.Revision(max(now.UnixMicro(), 0)); clock > rev && clock < revisionMax/2 { //nolint:gosec // not below zero
 		return clock
@@ -236,7 +240,8 @@ func skipToClock(rev placement.Revision, now time.Time) placement.Revision {
 	return skipTokens(rev)
 }
 
-// skipTokens is skipToClock without a plausible clock.
+// skipTokens advances the revision counter by a fixed step. It is skipToClock's fallback for an implausible
+// clock.
 func skipTokens(rev placement.Revision) placement.Revision {
 	if rev > revisionMax-2*tokensSkipped {
 		return rev
@@ -244,12 +249,12 @@ func skipTokens(rev placement.Revision) placement.Revision {
 	return rev + tokensSkipped
 }
 
-// keepOwners keeps the nodes among the present owners: their processes go on. Those that the restored chains
-// do not need, or that have no copy in them, are asked to yield.
+// keepOwners carries over the present owners that are nodes, because their processes keep running. An owner
+// is asked to give its chain back if the restored chain needs no owner, or has no copy on that node.
 func (s *state) keepOwners(present *View, stretched bool) {
-	s.owners = ownersOf(&present.View)
+	s.owners = forkOwners(&present.View)
 	s.owners.stretched = s.owners.stretched || stretched
-	v := s.live()
+	v := s.liveView()
 	s.owners.ttlMax = max(s.owners.ttlMax, v.LeaseTTL())
 	s.owners.leases.Copy().Scan(func(process placement.Incarnation, lease placement.Lease) bool {
 		if lease.Superseded != placement.Never {

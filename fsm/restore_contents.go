@@ -7,19 +7,20 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// A snapshot has no contents, so a restore cannot take the disks back. This file carries over what
-// the present state knows of them, and of what has happened (docs/internals/rules.md#s5).
+// A snapshot has only metadata, so a restore cannot roll back the data on the nodes' disks. This file
+// carries over what the present state knows about that data, and the audit log
+// (docs/internals/rules.md#s5).
 
-// origin says where a restored state comes from.
-type origin int
+// restoreKind says where a restored state comes from.
+type restoreKind int
 
 const (
-	ownSnapshot  origin = iota // the present state knows all that happened since
-	ownLog                     // the log of one survivor, whose end may be missing
-	otherCluster               // nothing is known of what happened since
+	ownSnapshot  restoreKind = iota // this cluster's snapshot: the present state knows all that happened since
+	ownLog                          // the log of one survivor, whose end may be missing
+	otherCluster                    // nothing is known of what happened since
 )
 
-func originOf(clusterID, lineage string, present *View) origin {
+func restoreKindOf(clusterID, lineage string, present *View) restoreKind {
 	switch {
 	case clusterID == present.ClusterID:
 		return ownSnapshot
@@ -29,9 +30,9 @@ func originOf(clusterID, lineage string, present *View) origin {
 	return otherCluster
 }
 
-// keepHistory keeps what people did, which does not become undone. The history of another cluster
-// is followed by that of the present one, under new revisions.
-func (s *state) keepHistory(present *View, from origin) {
+// keepHistory carries the present audit log over a restore. If the snapshot is from another cluster, the
+// present audit records and decisions are appended to the snapshot's, with new revisions.
+func (s *state) keepHistory(present *View, from restoreKind) {
 	if from != otherCluster {
 		s.acts = present.acts
 		return
@@ -52,23 +53,23 @@ func (s *state) keepHistory(present *View, from origin) {
 
 // keepPast replaces the kept versions with the present ones, and records whether disks may have
 // versions that neither state knows.
-func (s *state) keepPast(present *View, from origin) {
+func (s *state) keepPast(present *View, from restoreKind) {
 	earlier := max(s.past.Restored, present.past.Restored)
 	s.past = newPastTable()
 	if s.level < VersionsLevel {
 		return
 	}
-	present.past.byChain.Scan(func(id placement.ChainID, _ *past) bool {
+	present.past.byChain.Scan(func(id placement.ChainID, _ *chainPast) bool {
 		p := present.past.edit(id)
-		if s.withCopies(id) == nil {
-			p.search = 0
+		if s.nonPoolChain(id) == nil {
+			p.searchSince = 0
 		}
 		for i := range p.versions {
 			if v := &p.versions[i]; v.Expires != placement.Never {
-				v.Expires += s.now - present.Now // the clock has jumped, but no time has passed
+				v.Expires += s.now - present.Now // adjust for the jump in cluster time
 			}
 			if from == ownLog {
-				p.versions[i].doubt()
+				p.versions[i].doubtMembers()
 			}
 		}
 		s.past.set(p)
@@ -90,7 +91,7 @@ func (s *state) keepPast(present *View, from origin) {
 }
 
 // keepContents gives each chain the content that the disks have now.
-func (s *state) keepContents(present *View, from origin) {
+func (s *state) keepContents(present *View, from restoreKind) {
 	for _, old := range s.chains.Values() {
 		if old.Spec.Pool != "" || old.Spec.Acks != nil {
 			continue
@@ -102,10 +103,10 @@ func (s *state) keepContents(present *View, from origin) {
 			v := p.take(deleted)
 			if is != nil && is.SHA256() != v.SHA256 { // created again: that is another chain's content
 				if other := presentVersion(is, s.rev, s.now.Add(s.config.DeleteGrace)); len(other.Copies) > 0 {
-					s.keep(p, other)
+					s.keepVersion(p, other)
 				}
 			}
-			p.search = 0
+			p.searchSince = 0
 			s.past.set(p)
 			c.Content = &placement.Content{Version: s.nextRevision(), SHA256: v.SHA256, Size: v.SizeBytes}
 			c.Holders = convert(v.Copies, func(at VersionCopy) placement.Holder {
@@ -114,7 +115,7 @@ func (s *state) keepContents(present *View, from origin) {
 			slices.SortFunc(c.Holders, byNode)
 		case writtenSince(old, is):
 			c.Content, c.Holders = is.Content, slices.Clone(is.Holders)
-		case old.Content == nil && from == otherCluster && s.emptyElsewhere(old, present):
+		case old.Content == nil && from == otherCluster && s.wasEmptyElsewhere(old, present):
 			c.EverReady = false
 			s.chains.Set(c.ID, c)
 			continue
@@ -132,7 +133,7 @@ func presentVersion(c *placement.Chain, at placement.Revision, expires placement
 	v := Version{State: VersionReplaced, SHA256: c.SHA256(), SizeBytes: c.SizeBytes(), Kept: at, Expires: expires}
 	for _, h := range c.Holders {
 		if h.Phase == placement.Ready && h.SHA256 == v.SHA256 && v.SHA256 != "" {
-			v.Copies = append(v.Copies, VersionCopy{h.Node, h.Epoch, committed(c.Content.Version)})
+			v.Copies = append(v.Copies, VersionCopy{h.Node, h.Epoch, orderOfVersion(c.Content.Version)})
 		}
 	}
 	return v
@@ -144,9 +145,9 @@ func (s *state) endSavedAdoption(id placement.ChainID) {
 	}
 }
 
-// emptyElsewhere reports whether a saved chain without content had its copies only in built-in
-// stores, which proves that they were empty, on nodes that are no members now.
-func (s *state) emptyElsewhere(c *placement.Chain, present *View) bool {
+// wasEmptyElsewhere reports whether all copies of a saved chain without content were in built-in stores,
+// which proves that they were empty, and no complete copy was on a node of the present cluster.
+func (s *state) wasEmptyElsewhere(c *placement.Chain, present *View) bool {
 	return len(c.Holders) > 0 && !slices.ContainsFunc(c.Holders, func(h placement.Holder) bool {
 		return !s.node(h.Node).EmptyReady() || h.Phase != placement.Pulling && present.Node(h.Node) != nil
 	})
@@ -159,7 +160,7 @@ func writtenSince(saved, present *placement.Chain) bool {
 
 // deletedSince returns the index of the present version that the deletion of a saved chain has
 // left on disk, or -1.
-func deletedSince(saved *placement.Chain, present *View, from origin) int {
+func deletedSince(saved *placement.Chain, present *View, from restoreKind) int {
 	return slices.IndexFunc(present.past.of(saved.ID).versions, func(v Version) bool {
 		return from == ownSnapshot && v.State == VersionDeleted && v.Data == "" &&
 			v.Kept >= saved.Revision && len(v.Copies) > 0
@@ -172,17 +173,17 @@ type RestorePlan struct {
 	Undeleted int // deleted since: they come back with their last content
 	Missing   int // no member is known to have their content: they are unavailable unless a node reports it
 	Forgotten int // created since: their copies become orphans
-	Kept      int // created since, with acks or in place of a chain with acks: they stay as they are
-	Doubted   int // with acks, and unknown now: each stays vacant until an operator grants it
+	Kept      int // databases created since, and chains that replaced a database: they stay as they are
+	Doubted   int // databases unknown to the present state: an operator must choose their primaries
 }
 
 // PlanRestore returns what restoring saved over present would do.
 func PlanRestore(saved, present *View) RestorePlan {
 	var plan RestorePlan
-	from := originOf(saved.ClusterID, saved.Lineage, present)
+	from := restoreKindOf(saved.ClusterID, saved.Lineage, present)
 	saved.Chains.Ascend("", func(id placement.ChainID, c *placement.Chain) bool {
 		switch is := present.Chain(id); {
-		case c.Spec.Pool != "", outlastsRestore(is, &saved.View, &present.View):
+		case c.Spec.Pool != "", survivesRestore(is, &saved.View, &present.View):
 		case deletedData(saved.Replication(id), id, present) != nil && from == ownSnapshot:
 			plan.Undeleted++
 		case c.Spec.Acks != nil && present.Replication(id) == nil:
@@ -191,13 +192,14 @@ func PlanRestore(saved, present *View) RestorePlan {
 			plan.Undeleted++
 		case writtenSince(c, is):
 			plan.Written++
-		case c.Content != nil && (is == nil || is.Content == nil) && len(present.unlisted.ofUse(id, present.tombstones)) == 0:
+		case c.Content != nil && (is == nil || is.Content == nil) &&
+			len(present.unlisted.usable(id, present.tombstones)) == 0:
 			plan.Missing++
 		}
 		return true
 	})
 	present.Chains.Ascend("", func(id placement.ChainID, c *placement.Chain) bool {
-		if outlastsRestore(c, &saved.View, &present.View) {
+		if survivesRestore(c, &saved.View, &present.View) {
 			plan.Kept++
 		} else if saved.Chain(id) == nil && c.Spec.Pool == "" {
 			plan.Forgotten++
@@ -207,9 +209,9 @@ func PlanRestore(saved, present *View) RestorePlan {
 	return plan
 }
 
-// forgetVoidTombstones keeps saved deletions from erasing copies: the deletions that have been undone since,
-// and those of another cluster, under whose ids present chains may have lower epochs.
-func (s *state) forgetVoidTombstones(present *View, from origin) {
+// forgetStaleTombstones removes the snapshot's tombstones that would erase copies in use. Either the
+// deletion has been undone since, or it happened in another cluster, and a present chain has the same id.
+func (s *state) forgetStaleTombstones(present *View, from restoreKind) {
 	for _, id := range s.tombstones.Keys() {
 		_, stillDeleted := present.Tombstone(id)
 		undone := from == ownSnapshot && !stillDeleted && s.level >= placement.KeptDataLevel

@@ -2,10 +2,11 @@ package fsm
 
 import "github.com/holdfast-cluster/holdfast/placement"
 
-// What holds the scheduler back concerns the present machines, so a restore leaves it in force
+// Holds, such as a freeze or a pin, concern the present machines, so a restore leaves them in force
 // (docs/internals/rules.md#s5).
 
-// UnpinnedPolicyLabel is the label of a pinned chain that was lazy before, and is so again after its pin.
+// UnpinnedPolicyLabel is the label that records that a pinned chain had the policy lazy, so that unpinning
+// can restore that policy.
 const UnpinnedPolicyLabel = "unpinned-policy"
 
 // KeepPin returns the spec that a restore gives a chain: the saved one, but pinned if the present one is.
@@ -31,15 +32,15 @@ func KeepPin(saved, present *placement.Spec) *placement.Spec {
 // keepHolds carries over the freeze, the repair pause, the pins, the holds of workers' names, and the ends of
 // maintenance and drains, each with the time that it has left.
 func (s *state) keepHolds(present *View) {
-	shift := func(t placement.Time) placement.Time { // the clock has jumped, but no time has passed
+	shift := func(t placement.Time) placement.Time { // adjust for the jump in cluster time
 		if t == placement.Never {
 			return t
 		}
 		return t + s.now - present.Now
 	}
-	s.freezing = nil
+	s.freeze = nil
 	if f := present.Freeze; f != nil {
-		s.freezing = &placement.Freeze{
+		s.freeze = &placement.Freeze{
 			Reason: f.Reason, Actor: f.Actor, Since: shift(f.Since), Until: shift(f.Until),
 		}
 	}
@@ -76,7 +77,7 @@ func (s *state) keepHolds(present *View) {
 		c := old.Clone()
 		c.PinnedUntil = shift(is.PinnedUntil)
 		if spec != old.Spec {
-			c.Spec = s.specs.share(spec)
+			c.Spec = s.specs.intern(spec)
 			c.Generation = placement.Generation(s.nextRevision())
 		}
 		s.chains.Set(c.ID, c)

@@ -7,12 +7,13 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// A snapshot cannot take back what the software of a chain with acks has written, nor which copies have
-// it. This file keeps such chains safe through a restore (docs/internals/rules.md#r7).
+// Restoring a snapshot undoes neither a database's writes, nor changes in which replicas have them. This
+// file keeps databases safe through a restore (docs/internals/rules.md#r7).
 
-// outlastsRestore reports whether a restore leaves the present chain is, which may be nil, as it is: it has
-// acks, or has replaced a chain with acks, and the saved state does not know its data.
-func outlastsRestore(is *placement.Chain, saved, present *placement.View) bool {
+// survivesRestore reports whether a restore leaves a present chain unchanged, because the snapshot does not
+// know its data. This applies to a database, and to a chain that has replaced a saved database. The chain
+// may be nil.
+func survivesRestore(is *placement.Chain, saved, present *placement.View) bool {
 	if is == nil || is.Spec.Pool != "" {
 		return false
 	}
@@ -23,15 +24,15 @@ func outlastsRestore(is *placement.Chain, saved, present *placement.View) bool {
 	return !sameData(saved.Replication(is.ID), present.Replication(is.ID))
 }
 
-// sameData reports whether a and b, which may be nil, belong to the same chain.
+// sameData reports whether both replication states are non-nil, and have the same data ID.
 func sameData(a, b *placement.Replication) bool { return a != nil && b != nil && a.ID == b.ID }
 
-// keepReplicated keeps the present chains with acks. Those that the snapshot knows get their saved spec.
-func (s *state) keepReplicated(present *View) {
-	saved := s.live()
+// keepDatabases keeps the present databases. Those that the snapshot knows get their saved spec.
+func (s *state) keepDatabases(present *View) {
+	saved := s.liveView()
 	present.Chains.Ascend("", func(id placement.ChainID, is *placement.Chain) bool {
 		switch was := s.chain(id); {
-		case outlastsRestore(is, &saved, &present.View):
+		case survivesRestore(is, &saved, &present.View):
 			if was != nil {
 				s.removeChain(was)
 			}
@@ -39,21 +40,21 @@ func (s *state) keepReplicated(present *View) {
 		case is.Spec.Acks != nil:
 			c := was.Clone()
 			c.Holders, c.EverReady = slices.Clone(is.Holders), is.EverReady
-			s.fitAcks(c, is.Spec)
+			s.carryOverAcks(c, is.Spec)
 			s.chains.Set(id, c)
 		}
 		return true
 	})
 }
 
-// fitAcks gives the restored chain c, which is writable, the acks under which its data was last written. They
+// carryOverAcks gives the restored chain c, which is writable, the acks under which its data was last written. They
 // differ from the saved ones if another chain has adopted that data.
-func (s *state) fitAcks(c *placement.Chain, last *placement.Spec) {
+func (s *state) carryOverAcks(c *placement.Chain, last *placement.Spec) {
 	spec := *c.Spec
 	spec.Acks = last.Acks
-	spec.OnSilence = last.OnSilence // its primary goes on as it does
+	spec.OnSilence = last.OnSilence // the running primary keeps its setting
 	spec.Desired = max(spec.Desired, *last.Acks+1)
-	c.Spec = s.specs.share(&spec)
+	c.Spec = s.specs.intern(&spec)
 }
 
 // CheckRestore returns the error with which [Rewrite] would refuse saved because of the chains of present.
@@ -62,7 +63,7 @@ func CheckRestore(saved, present *View) error { return checkReserved(&saved.View
 // checkReserved returns an error if a chain would outlast a restore, although a saved pool needs its id.
 func checkReserved(saved, present *placement.View) (err error) {
 	present.Chains.Ascend("", func(id placement.ChainID, is *placement.Chain) bool {
-		if p := saved.ReservedBy(id); p != nil && !p.Deleted && outlastsRestore(is, saved, present) {
+		if p := saved.ReservedBy(id); p != nil && !p.Deleted && survivesRestore(is, saved, present) {
 			err = fmt.Errorf("chain %s has acks, so a restore keeps it, but pool %s of the snapshot reserves "+
 				"that id; move its data to another chain, and delete it first", id, p.ID)
 		}
@@ -71,17 +72,18 @@ func checkReserved(saved, present *placement.View) (err error) {
 	return err
 }
 
-// doubt marks the members of a deleted chain as outdated. Lost log entries may have undeleted it.
-func (v *Version) doubt() {
+// doubtMembers marks the member set of a deleted database as possibly outdated, because lost log entries
+// may have undeleted the database.
+func (v *Version) doubtMembers() {
 	if v.Replication != nil {
 		v.Replication = new(*v.Replication)
 		v.Replication.Doubted = true
 	}
 }
 
-// doubtMembers marks the chains with acks whose members the present state does not know for certain. It follows
-// keepOwners. saved has the owners of the snapshot.
-func (s *state) doubtMembers(saved *ownerTable, present *View, from origin) {
+// doubtMembers sets Replication.Doubted on the databases whose members the present state does not know for
+// certain. It must run after keepOwners. saved has the owners of the snapshot.
+func (s *state) doubtMembers(saved *ownerTable, present *View, from restoreKind) {
 	for _, was := range saved.list() {
 		c, o := s.chain(was.Chain), s.owners.of(was.Chain)
 		if was.Replication == nil || c == nil || c.Spec.Acks == nil {
@@ -97,7 +99,7 @@ func (s *state) doubtMembers(saved *ownerTable, present *View, from origin) {
 			r = *was.Replication
 		case sameData(o.Replication, was.Replication): // it has just been deleted
 			r = *o.Replication
-		default: // yet another chain is being given back, so this one begins anew
+		default: // the owner still holds a different chain with this id, so the database starts anew
 			continue
 		}
 		r.Doubted = true
@@ -118,8 +120,8 @@ func (s *state) doubtMembers(saved *ownerTable, present *View, from origin) {
 	}
 }
 
-// deletedData returns the version that the deletion of a saved chain with acks has left on disk, or nil. saved
-// may be nil.
+// deletedData returns the version that the deletion of a saved database has left on disk, or nil. saved may
+// be nil.
 func deletedData(saved *placement.Replication, id placement.ChainID, present *View) *Version {
 	for _, v := range present.past.of(id).versions {
 		if sameData(saved, v.Replication) && len(v.Copies) > 0 {
@@ -132,7 +134,7 @@ func deletedData(saved *placement.Replication, id placement.ChainID, present *Vi
 // undeleteData gives a restored chain the copies that its members had when it was deleted.
 func (s *state) undeleteData(old *placement.Chain, v *Version) {
 	c := old.Clone()
-	s.fitAcks(c, v.Spec)
+	s.carryOverAcks(c, v.Spec)
 	c.Holders = nil
 	for _, at := range v.Copies {
 		if v.Replication.Member(at.Node) != nil {
@@ -147,8 +149,9 @@ func (s *state) undeleteData(old *placement.Chain, v *Version) {
 	s.past.set(p)
 }
 
-// forgetVersionsWith lets the kept copies with some data count as those of their chain again. Lost log
-// entries may have made one of them the primary (docs/internals/rules.md#r9).
+// forgetVersionsWith forgets a database's kept versions with the given data ID, so that their copies count
+// as ordinary copies again. Lost log entries may have made one of them the primary
+// (docs/internals/rules.md#r9).
 func (s *state) forgetVersionsWith(id placement.ChainID, data string) {
 	p := s.past.edit(id)
 	p.versions = slices.DeleteFunc(p.versions, func(v Version) bool { return v.Data == data })

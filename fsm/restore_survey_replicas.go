@@ -9,13 +9,13 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// After a recovery, nodes may have copies of chains with acks that the state has never heard of. This file
-// finds them in inventories, before any verdict can discard them (docs/internals/rules.md#r9). All of it is of
+// After a recovery, nodes may have copies of databases that the state has never heard of. This file finds
+// them in inventories, before any verdict can discard them (docs/internals/rules.md#r9). All of it needs
 // [placement.KeptDataLevel].
 
-// surveyData is survey for a node with an adapter.
+// surveyData does the work of survey for a node with an adapter, whose copies belong to databases.
 func (t *tx) surveyData(b *placement.Report, held []placement.ReportItem) (rest []placement.ReportItem) {
-	if t.outdated(b) {
+	if t.isOutdated(b) {
 		return held
 	}
 	for _, id := range t.past.chainsOn(b.Node) {
@@ -24,30 +24,31 @@ func (t *tx) surveyData(b *placement.Report, held []placement.ReportItem) (rest 
 			return at.Node == b.Node && v.Data != "" && v.Kept <= b.Revision && !slices.ContainsFunc(held, is)
 		}
 		p := t.past.edit(id)
-		if b.Covers(id) && t.forget(p, gone) {
+		if b.Covers(id) && t.forgetCopies(p, gone) {
 			t.putPast(p)
 		}
 	}
 	for _, item := range held {
-		if item.Data == "" || !t.placeData(b.Node, &item) {
+		if item.Data == "" || !t.classifyData(b.Node, &item) {
 			rest = append(rest, item)
 		}
 	}
 	return rest
 }
 
-// placeData makes a reported copy a holder or a part of a version, if it should be one. It returns false if
-// the copy needs a verdict instead. An item that its node made before the chain took other data gets neither.
-func (t *tx) placeData(node placement.NodeID, item *placement.ReportItem) bool {
+// classifyData records a reported database copy as a holder, or as a copy of a kept version, if it should
+// be one. It returns false if the copy needs a verdict as an unlisted copy. An item that was reported
+// before the database switched to other data is ignored.
+func (t *tx) classifyData(node placement.NodeID, item *placement.ReportItem) bool {
 	c := t.chain(item.Chain)
-	r := new(t.live()).Replication(item.Chain)
+	r := new(t.liveView()).Replication(item.Chain)
 	p := t.past.edit(item.Chain)
 	switch version := p.versionWith(item.Data, ""); {
-	case t.unlisted.released(node, item.Chain, item.Data):
+	case t.unlisted.isReleased(node, item.Chain, item.Data):
 		return false
 	case p.versionWith(item.Data, node) >= 0:
 	case r != nil && r.ID == item.Data:
-		return t.placePresentData(c, r, node, item)
+		return t.classifyCurrentData(c, r, node, item)
 	case r != nil && r.Lossy != nil && r.Lossy.AsideID() == item.Data:
 		t.keepLeftBehind(c, node, item.Data)
 	case version >= 0:
@@ -55,16 +56,16 @@ func (t *tx) placeData(node placement.NodeID, item *placement.ReportItem) bool {
 		p.versions[version].Kept = t.nextRevision()
 		t.putPast(p)
 	case !item.Foreign || item.LeftBehind:
-	case r != nil && t.continues(c, r, item.Data):
-		t.goForwardTo(p, c, node, item.Data)
+	case r != nil && t.shouldSwitchData(c, r, item.Data):
+		t.rollForwardTo(p, c, node, item.Data)
 	default:
 		return false
 	}
 	return true
 }
 
-// placePresentData is placeData for a copy with the data ID of c.
-func (t *tx) placePresentData(
+// classifyCurrentData does the work of classifyData for a copy with the database's current data ID.
+func (t *tx) classifyCurrentData(
 	c *placement.Chain, r *placement.Replication, node placement.NodeID, item *placement.ReportItem,
 ) bool {
 	switch {
@@ -80,10 +81,11 @@ func (t *tx) placePresentData(
 	return true
 }
 
-// continues reports whether c should go on with other data under its id: it was created before all nodes
-// had listed their copies, or lost log entries have deleted it and created it again. An operator's change
-// since that loss leaves c as it is.
-func (t *tx) continues(c *placement.Chain, r *placement.Replication, data string) bool {
+// shouldSwitchData reports whether a database should switch to other data that a node has reported under
+// its id. It should if it is still unused while the restore guard waits for inventories, or if lost log
+// entries have deleted it and created it again. In the second case, a later change by an operator prevents
+// the switch.
+func (t *tx) shouldSwitchData(c *placement.Chain, r *placement.Replication, data string) bool {
 	switch {
 	case placement.IsAsideID(data):
 		return false
@@ -97,17 +99,18 @@ func (t *tx) continues(c *placement.Chain, r *placement.Replication, data string
 	return unchanged < t.past.Lost && (byLostEntries || createdAfter(data, r.ID, t.level))
 }
 
-// createdAfter reports whether the chain with the data ID a is known to be younger than that with b.
-// Different lineages may be those of different clusters. Level 12 compares them if a restore has advanced the
-// counter to the clock.
+// createdAfter reports whether data ID a is known to have been created after data ID b. IDs of different
+// lineages may come from different clusters, and are not compared. Only feature level 12 compares them, if
+// a restore has advanced the revision counter to the wall clock.
 func createdAfter(a, b string, level int) bool {
 	lineageA, createdA := placement.ParseDataID(a)
 	lineageB, createdB := placement.ParseDataID(b)
 	return createdA > createdB && (lineageA == lineageB || (level < feature.Steady && createdA > tokensSkipped))
 }
 
-// goForwardTo gives c the data that node has reported, and says so in the audit.
-func (t *tx) goForwardTo(p *past, c *placement.Chain, node placement.NodeID, data string) {
+// rollForwardTo switches a database to the data that a node has reported, and records that in the audit
+// log.
+func (t *tx) rollForwardTo(p *chainPast, c *placement.Chain, node placement.NodeID, data string) {
 	var d difference
 	d.before.add("data", jsonText(t.owners.of(c.ID).Replication.ID))
 	d.after.add("data", jsonText(data))
@@ -129,14 +132,15 @@ func (t *tx) skipForeignTokens() {
 	}
 }
 
-// dataToAdopt returns the orphans that a new chain with acks takes. Of several chains with its id, that is
-// the youngest, or the youngest on the node from. Data that was set aside comes last.
+// dataToAdopt returns the orphans that a new database adopts. If several earlier databases had the same id,
+// it chooses the newest, or the newest on the given node. Data that a lossy grant has set aside is the last
+// choice.
 func (u unlistedCopies) dataToAdopt(
 	id placement.ChainID, from placement.NodeID, level int,
 ) ([]UnlistedCopy, placement.Verdict) {
-	all := slices.DeleteFunc(u.of(id), func(s UnlistedCopy) bool { return s.Data == "" || !s.Foreign || s.released() })
+	all := slices.DeleteFunc(u.of(id), func(s UnlistedCopy) bool { return s.Data == "" || !s.Foreign || s.isReleased() })
 	choice := slices.DeleteFunc(slices.Clone(all), func(s UnlistedCopy) bool { return from != "" && s.Node != from })
-	choice = without(choice, func(s UnlistedCopy) bool { return placement.IsAsideID(s.Data) })
+	choice = withoutUnlessAll(choice, func(s UnlistedCopy) bool { return placement.IsAsideID(s.Data) })
 	if len(choice) == 0 && from != "" {
 		return nil, placement.Refuse(placement.NotHolder,
 			"from: node %s has reported no copy of a chain %s with acks", from, id)

@@ -974,8 +974,9 @@ func TestS20Bounds(t *testing.T) {
 	}
 	stateOf(r.m).reqBytes -= RequestBytesMax
 	r.pass(time.Minute)
-	if stateOf(r.m).reqBytes != 0 || stateOf(r.m).expiries.Len() != 0 {
-		t.Errorf("an empty table accounts for %d bytes and %d expiries", stateOf(r.m).reqBytes, stateOf(r.m).expiries.Len())
+	if stateOf(r.m).reqBytes != 0 || stateOf(r.m).requestExpiries.Len() != 0 {
+		t.Errorf("an empty table accounts for %d bytes and %d expiries",
+			stateOf(r.m).reqBytes, stateOf(r.m).requestExpiries.Len())
 	}
 }
 

@@ -18,7 +18,7 @@ func TestSpellingsAtLevel(t *testing.T) {
 	whole := NewAnnounce(&placement.Node{Capabilities: typed})
 	for level, want := range map[int]placement.Capabilities{placement.QuotaLevel - 1: earlier, placement.QuotaLevel: typed} {
 		var n placement.Node
-		whole.AtLevel(level).describe(&n)
+		whole.AtLevel(level).copyTo(&n)
 		now := level == placement.QuotaLevel
 		if !slices.Equal(n.Capabilities, want) || whole.RecordedIn(&n) != now || n.Matches("ram>=16GB") != now ||
 			n.Matches("net!=10G") || !n.Matches("ram=24gb") || !n.Matches("cuda=1.1") || !n.Matches("cuda=1.10") {

@@ -24,52 +24,52 @@ const (
 type state struct {
 	clusterID, name, lineage string
 
-	level      int
-	rev        placement.Revision
-	index      uint64
-	term       uint64
-	now        placement.Time
-	config     placement.Config
-	configGen  placement.Generation
-	heartbeat  placement.Heartbeat
-	freezing   *placement.Freeze
-	pause      *placement.RepairPause
-	guard      []placement.NodeID
-	forced     []placement.Forced
-	assigned   uint64         // level 13
-	swept      placement.Time // the last second of cluster time in which sweep ran
-	changesCut placement.Revision
+	level        int
+	rev          placement.Revision
+	index        uint64
+	term         uint64
+	now          placement.Time
+	config       placement.Config
+	configGen    placement.Generation
+	heartbeat    placement.Heartbeat
+	freeze       *placement.Freeze
+	pause        *placement.RepairPause
+	guard        []placement.NodeID // nodes whose inventory the restore guard waits for; nil = no guard
+	forced       []placement.Forced
+	assigned     uint64             // how many missing copies have been assigned, from feature level 13 on
+	lastSweep    placement.Time     // the last second of cluster time in which sweep ran
+	changesSince placement.Revision // changes holds every change after this revision
 
 	chains     *btree.Map[placement.ChainID, *placement.Chain]
 	nodes      *btree.Map[placement.NodeID, *placement.Node]
 	decisions  ring[placement.Record]
-	acts       ring[Act] // level 3
+	acts       ring[Act] // the audit log; feature level 3
 	actBytes   int
 	unlisted   unlistedCopies
 	tombstones *btree.Map[placement.ChainID, Tombstone]
 	requests   *btree.Map[string, *request]
-	owners     ownerTable   // level 4
-	loads      loadTables   // level 4
-	past       pastTable    // level 6
-	pools      poolTable    // level 10
-	churn      churnBuckets // level 13
+	owners     ownerTable   // since feature level 4
+	loads      loadTables   // since feature level 4
+	past       pastTable    // kept versions of chains; feature level 6
+	pools      poolTable    // since feature level 10
+	churn      churnBuckets // the moves of the last hour; feature level 13
 	flows      []Flow       // level 14; immutable
 
 	scores []*placement.ScoreTable // level 13; views share the slice, so it is replaced instead of changed
 
 	// Derived fields are never encoded, but rebuilt on restore.
-	on                nodeIndex
-	counted           *census // nil until state.census is called
-	specs             specs
+	byNode            nodeIndex
+	nodeCounts        *census // nil until state.census is called
+	specs             specCache
 	changes           ring[Change]
-	expiries          *btree.Map[string, string]            // request keys by expiry
+	requestExpiries   *btree.Map[string, string]            // request keys by expiry
 	tombstoneExpiries *btree.Map[string, placement.ChainID] // tombstones by expiry
 	reqBytes          int64
 	chainMemory       int64 // of chains, pools, workers and scores; see memoryOfChain
 	openMoves         placement.OpenMoves
-	deadlines         *btree.BTreeG[moveDeadline] // a fork has only those of its own moves
-	timers            placement.Time              // upper bound of all cooldowns, backoffs and quarantines of chains
-	entry             *Entry                      // what the present log entry has changed; nil unless the machine is followed
+	deadlines         *btree.BTreeG[moveDeadline] // of pulling moves; a Fork starts with an empty index
+	timersUntil       placement.Time              // upper bound of all cooldowns, backoffs and quarantines of chains
+	entry             *Entry                      // what the current log entry has changed; nil without Machine.Follow
 }
 
 func newState() *state {
@@ -84,9 +84,9 @@ func newState() *state {
 		loads:             loadTables{latest: newLoadTable(), average: newLoadTable()},
 		past:              newPastTable(),
 		pools:             newPoolTable(),
-		on:                nodeIndex{nodes: new(btree.Map[placement.NodeID, *nodeEntry])},
+		byNode:            nodeIndex{nodes: new(btree.Map[placement.NodeID, *nodeEntry])},
 		deadlines:         newDeadlines(),
-		expiries:          new(btree.Map[string, string]),
+		requestExpiries:   new(btree.Map[string, string]),
 		tombstoneExpiries: new(btree.Map[string, placement.ChainID]),
 	}
 }
@@ -94,38 +94,40 @@ func newState() *state {
 // immutableView returns the current state in constant time.
 func (s *state) immutableView() *View {
 	v := &View{
-		View:      s.live(),
+		View:      s.liveView(),
 		decisions: s.decisions, acts: s.acts, changes: s.changes, unlisted: s.unlisted.copy(),
 		tombstones: s.tombstones.Copy(), requests: s.requests.Copy(), past: s.past.copy(),
-		changesCut: s.changesCut, timers: s.timers, chainMemory: s.chainMemory, next: make(chan struct{}),
+		changesSince: s.changesSince, timersUntil: s.timersUntil, chainMemory: s.chainMemory, next: make(chan struct{}),
 	}
 	v.churn = s.churn
 	v.flows = s.flows
 	v.Chains, v.Nodes = s.chains.Copy(), s.nodes.Copy()
-	on := s.on.snapshot()
+	on := s.byNode.snapshot()
 	v.Usages, v.Held, v.Uses = usageTable{on}, heldTable{on}, usesTable{on.nodes}
-	s.owners.show(&v.View)
-	s.loads.show(&v.View)
-	s.pools.show(v)
+	s.owners.copyTo(&v.View)
+	s.loads.copyTo(&v.View)
+	s.pools.copyTo(v)
 	return v
 }
 
-// live returns a view of the current state for the functions of package placement. It sees
-// later writes, so it must not be kept. It lacks the tables of owners that only readers need.
-func (s *state) live() placement.View {
+// liveView returns a view of the current state for the functions of package placement. The view sees later
+// writes, so the caller must not keep it. It lacks some tables that a published view has, such as OwnedBy.
+func (s *state) liveView() placement.View {
 	return placement.View{
 		ClusterID: s.clusterID, ClusterName: s.name, Lineage: s.lineage, FeatureLevel: s.level,
 		Revision: s.rev, Index: s.index, Term: s.term, Now: s.now,
-		Config: s.config, ConfigGeneration: s.configGen, Heartbeat: s.heartbeat, Freeze: s.freezing, RepairPause: s.pause,
+		Config: s.config, ConfigGeneration: s.configGen, Heartbeat: s.heartbeat, Freeze: s.freeze, RepairPause: s.pause,
 		RestoreGuard: s.guard, Forced: s.forced, OpenMoves: s.openMoves, Assigned: s.assigned,
-		Chains: s.chains, Nodes: s.nodes, Usages: usageTable{s.on}, Held: heldTable{s.on}, Uses: usesTable{s.on.nodes},
+		Chains: s.chains, Nodes: s.nodes, Usages: usageTable{s.byNode}, Held: heldTable{s.byNode},
+		Uses:   usesTable{s.byNode.nodes},
 		Owners: s.owners.all, Leases: s.owners.leases, LeaseMax: s.owners.ttlMax, LeasesStretched: s.owners.stretched,
 		Pools: s.pools.all, Workers: s.pools.workers, PoolsHeld: s.pools.held, FormerPoolChains: s.pools.former,
 		Members: membersTable{s.pools.members}, Scores: s.scores,
 	}
 }
 
-// nextRevision advances the counter that numbers everything (docs/internals/rules.md#s4).
+// nextRevision increments and returns the revision. Epochs, generations, incarnations and fencing tokens
+// all come from this one counter (docs/internals/rules.md#s4).
 func (s *state) nextRevision() placement.Revision {
 	s.rev++
 	return s.rev
@@ -145,7 +147,7 @@ func (s *state) node(id placement.NodeID) *placement.Node {
 func (s *state) putChain(c *placement.Chain) {
 	c.Revision = s.nextRevision()
 	s.setChain(c)
-	s.changed(Change{Revision: c.Revision, Kind: ChangeChain, ID: string(c.ID), Pool: c.Spec.Pool})
+	s.noteChange(Change{Revision: c.Revision, Kind: ChangeChain, ID: string(c.ID), Pool: c.Spec.Pool})
 }
 
 // setChain stores c without a new revision, for changes that no reader waits for: progress,
@@ -159,29 +161,29 @@ func (s *state) setChain(c *placement.Chain) {
 	if old == nil {
 		s.addMember(c)
 	}
-	s.entry.chain(c.ID, old, c)
-	s.account(old, c)
-	s.loads.follow(old, c, s.owners.of(c.ID))
+	s.entry.noteChain(c.ID, old, c)
+	s.reindexChain(old, c)
+	s.loads.updateChain(old, c, s.owners.of(c.ID))
 }
 
 func byNode(a, b placement.Holder) int { return cmp.Compare(a.Node, b.Node) }
 
 func (s *state) removeChain(c *placement.Chain) {
-	s.account(c, nil)
-	s.loads.follow(c, nil, nil)
+	s.reindexChain(c, nil)
+	s.loads.updateChain(c, nil, nil)
 	s.chains.Delete(c.ID)
 	s.dropMember(c)
-	s.entry.chain(c.ID, c, nil)
-	s.changed(Change{Revision: s.nextRevision(), Kind: ChangeChain, ID: string(c.ID), Deleted: true, Pool: c.Spec.Pool})
+	s.entry.noteChain(c.ID, c, nil)
+	s.noteChange(Change{Revision: s.nextRevision(), Kind: ChangeChain, ID: string(c.ID), Deleted: true, Pool: c.Spec.Pool})
 }
 
 // putNode stores n with a new revision.
 func (s *state) putNode(n *placement.Node) {
 	n.Revision = s.nextRevision()
 	old, _ := s.nodes.Set(n.ID, n)
-	s.counted.replace(old, n)
-	s.entry.node(n.ID, old, n, n.Revision)
-	s.changed(Change{Revision: n.Revision, Kind: ChangeNode, ID: string(n.ID)})
+	s.nodeCounts.replace(old, n)
+	s.entry.noteNode(n.ID, old, n, n.Revision)
+	s.noteChange(Change{Revision: n.Revision, Kind: ChangeNode, ID: string(n.ID)})
 }
 
 // addTombstone adds a tombstone, replacing an older one of the same chain.
@@ -197,18 +199,18 @@ func (s *state) forgetTombstone(id placement.ChainID) {
 	}
 }
 
-// changed records which object a revision changed.
-func (s *state) changed(c Change) {
+// noteChange records which object a revision changed.
+func (s *state) noteChange(c Change) {
 	s.changes.push(c.Revision, c)
 	if s.changes.len() > ChangesMax {
-		s.changesCut = s.changes.pop()
+		s.changesSince = s.changes.pop()
 	}
 }
 
-// Booked reports whether a move counts against the budgets. It does while bytes are still
-// to be copied, except for repairs after a content commit. A place-first move stops
-// counting once its target is ready: its victim may have to wait for a repair, which must
-// not be blocked by the move.
+// Booked reports whether a move counts against the limits on concurrent moves. A move counts while bytes
+// remain to be copied, unless it is Unbudgeted, like the repairs after an upload. A place-first move stops
+// counting once its target is ready: its victim may have to wait for a repair, and the move must not block
+// that repair.
 func Booked(m *placement.Move) bool {
 	return !m.Unbudgeted && (m.Phase == placement.MovePulling || m.Mode == placement.EvictFirst)
 }
@@ -234,11 +236,11 @@ func holderUsage(c *placement.Chain, h *placement.Holder) placement.Usage {
 	return u
 }
 
-// timersOf returns when the last cooldown, backoff or quarantine of a chain ends. Deadlines
-// do not count: the usage of a move's target shows that the move is open. Return bans last
-// ten cooldowns and do not count either: ticking that long would cost more than lifting a
-// ban slightly late.
-func timersOf(c *placement.Chain, cfg *placement.Config) placement.Time {
+// lastTimerEnd returns when the last cooldown, backoff or quarantine of a chain ends, so that the leader
+// knows how long to commit ticks. Move deadlines are left out, because the target's usage already shows an
+// open move. Return bans are left out too: they last ten cooldowns by default, and ticking that long would
+// cost more than lifting a ban slightly late.
+func lastTimerEnd(c *placement.Chain, cfg *placement.Config) placement.Time {
 	until := max(c.LastRebalance.Add(cfg.CooldownFor(c.Spec)), c.LastConstraint.Add(cfg.ConstraintCooldown))
 	for i := range c.Backoffs {
 		until = max(until, c.Backoffs[i].Until)

@@ -12,9 +12,9 @@ import (
 const (
 	churnWindow = time.Hour
 	churnStep   = 5 * time.Minute // the length of a bucket
-	// A copy that balance moves again within repeatWindow has gained little from its last move.
+	// If the rebalancer moves a copy again within repeatWindow, the earlier move has gained little.
 	repeatWindow = 6 * time.Hour
-	// churnBytesMax keeps a sum of bytes from overflowing, and within the numbers of all JSON readers.
+	// churnBytesMax keeps a sum of bytes from overflowing, and small enough for JSON readers that use float64.
 	churnBytesMax = 1<<53 - 1
 )
 
@@ -23,8 +23,8 @@ type Churn struct {
 	Moves int   // completed moves
 	Bytes int64 // the size of their copies
 
-	// Balance is how many moves the rebalancer has opened. Repeated is how many of them took a copy that
-	// it had moved within six hours before, although no operator and no new node gave it a reason.
+	// Balance is how many moves the rebalancer has opened. Repeated counts those that moved a copy for the
+	// second time in six hours, without an operator's change or a new node to explain it.
 	Balance  int
 	Repeated int
 	Example  placement.ChainID // of the last repeated move; the chain may be deleted by now
@@ -84,33 +84,33 @@ func (s *state) countCompleted(c *placement.Chain, m *placement.Move) {
 	if s.level < feature.Steady || m.From == "" {
 		return
 	}
-	v := s.live()
+	v := s.liveView()
 	b := s.writableBucket()
 	b.Moves++
 	b.Bytes = min(b.Bytes+v.SizeOf(c), churnBytesMax)
 }
 
-// countOpened counts a move of c if balance opens it. It must be called before stamp changes the return
-// bans.
+// countOpened counts a move that the rebalancer opens. It must be called before startCooldown, which
+// changes the return bans.
 func (s *state) countOpened(c *placement.Chain, d *placement.Decision) {
 	if s.level < feature.Steady || d.Cause != placement.CauseBalance {
 		return
 	}
 	b := s.writableBucket()
 	b.Balance++
-	if s.repeats(c, s.node(d.From), s.node(d.To)) {
+	if s.isRepeatedMove(c, s.node(d.From), s.node(d.To)) {
 		b.Repeated++
 		b.Example = c.ID
 	}
 }
 
-// repeats reports whether a move takes a copy that balance itself has lately put on the node from. The
-// return bans remember when it did.
+// isRepeatedMove reports whether a move takes a copy that the rebalancer itself has recently put on the
+// source node. The chain's return bans record when that happened.
 //
-// The move is no repetition if balance could not have known better then: an operator has changed one of
-// the nodes since, or the target has joined or come back. A second new node, for example, rightly takes
-// copies from the first one.
-func (s *state) repeats(c *placement.Chain, from, to *placement.Node) bool {
+// A move does not count as repeated if the situation has changed since: an operator has changed one of the
+// two nodes, or the target has joined or come back. For example, if n4 joins and then n5, n5 rightly takes
+// copies that n4 has just received.
+func (s *state) isRepeatedMove(c *placement.Chain, from, to *placement.Node) bool {
 	changed := max(from.OperatorChangedAt, to.OperatorChangedAt, to.Since)
 	return slices.ContainsFunc(c.ReturnBans, func(b placement.ReturnBan) bool {
 		return b.Copy == from.ID && b.At >= changed && s.now.Sub(b.At) < repeatWindow

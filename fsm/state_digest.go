@@ -14,20 +14,20 @@ const DigestFormat = 1
 // same entries, whichever builds applied them (docs/internals/rules.md#s28). It is the checksum of a
 // snapshot without explanations, so it covers whatever a snapshot has, and costs as much.
 func (v *View) Digest() ([sha256.Size]byte, error) {
-	var end tail
+	var end tailWriter
 	_, err := v.withoutExplanations().WriteTo(&end)
 	return end, err
 }
 
-// withoutExplanations returns the state without the texts that Apply composes for people. No rule
-// reads them, so a build may reword them without a new feature level. They then depend on the
-// build that applied the entry.
+// withoutExplanations returns the state without the human-readable texts that Apply composes. No rule reads
+// these texts, so a build may reword them without a new feature level. Two correct servers with different
+// builds may therefore have different texts.
 func (v *View) withoutExplanations() *View {
 	bare := *v
 	bare.Chains = bareChains{v.Chains}
-	bare.decisions = edited(&v.decisions, func(r *placement.Record) { r.Decision.Reason.Detail = "" })
-	bare.acts = edited(&v.acts, func(a *Act) { a.Before, a.After = "", "" })
-	bare.requests = fork(v.requests)
+	bare.decisions = editedCopy(&v.decisions, func(r *placement.Record) { r.Decision.Reason.Detail = "" })
+	bare.acts = editedCopy(&v.acts, func(a *Act) { a.Before, a.After = "", "" })
+	bare.requests = forkTree(v.requests)
 	v.requests.Scan(func(key string, r *request) bool {
 		if a := &r.answer; a.Detail != "" || a.Chain != nil && a.Chain.Quarantine != nil {
 			bare.requests.Set(key, bareRequest(*r))
@@ -37,7 +37,7 @@ func (v *View) withoutExplanations() *View {
 	return &bare
 }
 
-// bareChains lists chains without the text of their quarantine.
+// bareChains wraps a table of chains, and blanks the error text of each quarantine.
 type bareChains struct {
 	placement.Table[placement.ChainID, *placement.Chain]
 }
@@ -65,8 +65,8 @@ func bareRequest(r request) *request {
 	return &r
 }
 
-// edited returns a copy of a ring in which edit has changed each value.
-func edited[T any](r *ring[T], edit func(*T)) (out ring[T]) {
+// editedCopy returns a copy of a ring in which edit has changed each value.
+func editedCopy[T any](r *ring[T], edit func(*T)) (out ring[T]) {
 	for i := range r.len() {
 		out.push(r.at(i).revision, r.at(i).value)
 		edit(&out.at(i).value)
@@ -74,11 +74,11 @@ func edited[T any](r *ring[T], edit func(*T)) (out ring[T]) {
 	return out
 }
 
-// tail keeps the last bytes that are written to it. Those of a snapshot are its checksum.
-type tail [sha256.Size]byte
+// tailWriter keeps the last bytes that are written to it. The last bytes of a snapshot are its checksum.
+type tailWriter [sha256.Size]byte
 
 // Write implements io.Writer.
-func (t *tail) Write(p []byte) (int, error) {
+func (t *tailWriter) Write(p []byte) (int, error) {
 	last := p[max(0, len(p)-len(t)):]
 	kept := copy(t[:], t[len(last):])
 	copy(t[kept:], last)

@@ -91,7 +91,7 @@ func TestDigestCoversEveryRecord(t *testing.T) {
 func withOtherNumber(t *testing.T, kind recordKind, body []byte) []byte {
 	t.Helper()
 	var fields map[int]any
-	if err := modes.dec.Unmarshal(body, &fields); err != nil {
+	if err := cborModes.dec.Unmarshal(body, &fields); err != nil {
 		t.Fatal(err)
 	}
 	key := 1
@@ -110,7 +110,7 @@ func withOtherNumber(t *testing.T, kind recordKind, body []byte) []byte {
 	if kind == recPast {
 		fields[7] = uint64(1) // it may have no number: fence an owner
 	}
-	out, err := modes.enc.Marshal(fields)
+	out, err := cborModes.enc.Marshal(fields)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -121,7 +121,7 @@ func withOtherNumber(t *testing.T, kind recordKind, body []byte) []byte {
 func TestTailKeepsTheEnd(t *testing.T) {
 	data := []byte("0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ")
 	for cut := range data {
-		var end tail
+		var end tailWriter
 		_, _ = end.Write(data[:cut])
 		_, _ = end.Write(data[cut:])
 		if !bytes.HasSuffix(data, end[:]) {

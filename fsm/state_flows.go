@@ -7,19 +7,20 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// flowsMax limits the flows. A swing in a larger cluster shows in those that are counted. Apply depends on it.
+// flowsMax is the most [Flow] records that the state keeps. In a larger cluster, they serve as a sample.
+// Apply depends on this limit.
 const flowsMax = 1024
 
-// Flow counts the chains that users' scores have taken from one node or worker, and given to it. A flow ends an hour
-// after its first chain. It is also the record in a snapshot. Level 14.
+// Flow counts how many chains one node or worker has lost and gained because of user-supplied scores. The
+// count ends an hour after its first chain. Snapshots store this type directly. Added in feature level 14.
 type Flow struct {
 	Node     placement.NodeID `cbor:"1,keyasint"`
 	Owners   bool             `cbor:"2,keyasint,omitempty"` // it counts hand-overs, and not moves of copies
 	Since    placement.Time   `cbor:"3,keyasint"`
-	ScoredBy string           `cbor:"4,keyasint"` // of the last decision
+	ScoredBy string           `cbor:"4,keyasint"` // whose score caused the last counted decision
 	Lost     int              `cbor:"5,keyasint,omitempty"`
 	Got      int              `cbor:"6,keyasint,omitempty"`
-	Had      int              `cbor:"7,keyasint,omitempty"` // the most that it had when it lost one
+	Had      int              `cbor:"7,keyasint,omitempty"` // the most chains that Node had just before losing one
 }
 
 // Flows returns the flows that have not ended at now. The caller may change the list.

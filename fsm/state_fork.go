@@ -11,7 +11,7 @@ func (f *Fork) View() *View { return f.m.View() }
 // less per operation.
 func (f *Fork) Apply(b Batch) []Result {
 	v := f.View()
-	return f.m.do(v.Index+1, v.Term, &b)
+	return f.m.applyBatch(v.Index+1, v.Term, &b)
 }
 
 // Fork returns an independent copy of the state in constant time, by sharing its trees
@@ -22,18 +22,18 @@ func (v *View) Fork() *Fork {
 	if err := s.setHeader(&header); err != nil {
 		panic(err) // a view's level is always supported by its build
 	}
-	s.chains = fork(v.Chains)
-	s.nodes = fork(v.Nodes)
+	s.chains = forkTree(v.Chains)
+	s.nodes = forkTree(v.Nodes)
 	on := v.Usages.(usageTable).nodeIndex //nolint:errcheck,forcetypeassert // immutableView put it there
-	s.on = nodeIndex{nodes: fork(on.nodes), age: on.age}
-	s.unlisted = unlistedCopies{fork(v.unlisted.byNode), fork(v.unlisted.byChain), fork(v.unlisted.expiring)}
-	s.tombstones = fork(v.tombstones)
-	s.owners = ownersOf(&v.View)
-	s.loads = loadTables{loadsOf(&v.Loads), loadsOf(&v.Averages), v.Averages.Variation}
-	s.pools = poolsOf(v)
+	s.byNode = nodeIndex{nodes: forkTree(on.nodes), gen: on.gen}
+	s.unlisted = unlistedCopies{forkTree(v.unlisted.byNode), forkTree(v.unlisted.byChain), forkTree(v.unlisted.expiring)}
+	s.tombstones = forkTree(v.tombstones)
+	s.owners = forkOwners(&v.View)
+	s.loads = loadTables{forkLoads(&v.Loads), forkLoads(&v.Averages), v.Averages.Variation}
+	s.pools = forkPools(v)
 	s.past = v.past.fork()
 	s.scores = v.Scores
-	s.openMoves, s.timers, s.chainMemory = v.OpenMoves, v.timers, v.chainMemory
+	s.openMoves, s.timersUntil, s.chainMemory = v.OpenMoves, v.timersUntil, v.chainMemory
 	m := &Machine{state: s}
 	m.publish(nil)
 	return &Fork{m}

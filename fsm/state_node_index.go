@@ -12,35 +12,35 @@ import (
 // never encoded.
 type nodeIndex struct {
 	nodes *btree.Map[placement.NodeID, *nodeEntry]
-	age   uint64 // advances with each view; entries of an older age are shared with one
+	gen   uint64 // grows with each view; an entry with a lower gen is shared with a view
 }
 
 // nodeEntry is what one node holds.
 type nodeEntry struct {
-	age    uint64
-	own    bool // chains is not shared with a view
-	usage  placement.Usage
-	uses   placement.Resources // total of the chains' Spec.Uses
-	chains *btree.Map[placement.ChainID, struct{}]
+	gen        uint64
+	ownsChains bool // the chains tree is not shared with a view
+	usage      placement.Usage
+	uses       placement.Resources // total of the chains' Spec.Uses
+	chains     *btree.Map[placement.ChainID, struct{}]
 }
 
 // snapshot returns an immutable copy.
 func (s *nodeIndex) snapshot() nodeIndex {
-	s.age++
-	return nodeIndex{nodes: s.nodes.Copy(), age: s.age}
+	s.gen++
+	return nodeIndex{nodes: s.nodes.Copy(), gen: s.gen}
 }
 
 // writable returns the entry of a node for writing, and creates it if needed.
 func (s *nodeIndex) writable(node placement.NodeID) *nodeEntry {
 	old, ok := s.nodes.Get(node)
-	if ok && old.age == s.age {
+	if ok && old.gen == s.gen {
 		return old
 	}
-	n := &nodeEntry{age: s.age}
+	n := &nodeEntry{gen: s.gen}
 	if ok {
 		n.usage, n.uses, n.chains = old.usage, old.uses, old.chains
 	} else {
-		n.own, n.chains = true, new(btree.Map[placement.ChainID, struct{}])
+		n.ownsChains, n.chains = true, new(btree.Map[placement.ChainID, struct{}])
 	}
 	s.nodes.Set(node, n)
 	return n
@@ -51,8 +51,8 @@ func (s *nodeIndex) add(node placement.NodeID, u placement.Usage) {
 	s.update(node, s.writable(node), u)
 }
 
-// use adds (sign +1) or subtracts (-1) the named resources of a copy.
-func (s *nodeIndex) use(node placement.NodeID, uses placement.Resources, sign int64) {
+// addUses adds (sign +1) or subtracts (-1) the named resources of a copy.
+func (s *nodeIndex) addUses(node placement.NodeID, uses placement.Resources, sign int64) {
 	if len(uses) > 0 {
 		n := s.writable(node)
 		n.uses = n.uses.Add(uses, sign)
@@ -67,11 +67,11 @@ func (s *nodeIndex) update(node placement.NodeID, n *nodeEntry, u placement.Usag
 	}
 }
 
-// list adds or removes a chain on a node, and adds u to the node's totals.
-func (s *nodeIndex) list(node placement.NodeID, chain placement.ChainID, holds bool, u placement.Usage) {
+// setChain adds or removes a chain on a node, and adds u to the node's totals.
+func (s *nodeIndex) setChain(node placement.NodeID, chain placement.ChainID, holds bool, u placement.Usage) {
 	n := s.writable(node)
-	if !n.own {
-		n.own, n.chains = true, fork(n.chains)
+	if !n.ownsChains {
+		n.ownsChains, n.chains = true, forkTree(n.chains)
 	}
 	if holds {
 		n.chains.Set(chain, struct{}{})
@@ -81,9 +81,9 @@ func (s *nodeIndex) list(node placement.NodeID, chain placement.ChainID, holds b
 	s.update(node, n, u)
 }
 
-// account updates totals and lists for a chain that changed from was to is. nil means that
-// the chain does not exist.
-func (s *state) account(was, is *placement.Chain) {
+// reindexChain updates the per-node index and the other derived totals after a chain has changed. The
+// arguments are the chain before and after the change; nil means that it does not exist.
+func (s *state) reindexChain(was, is *placement.Chain) {
 	var none placement.Chain
 	if was == nil {
 		was = &none
@@ -91,7 +91,7 @@ func (s *state) account(was, is *placement.Chain) {
 	if is == nil {
 		is = &none
 	} else {
-		s.timers = max(s.timers, timersOf(is, &s.config))
+		s.timersUntil = max(s.timersUntil, lastTimerEnd(is, &s.config))
 	}
 	if was.Spec != is.Spec {
 		s.chainMemory += memoryOfChain(is.ID, is.Spec) - memoryOfChain(was.ID, was.Spec)
@@ -100,20 +100,20 @@ func (s *state) account(was, is *placement.Chain) {
 	for len(old) > 0 || len(now) > 0 { // both are in node order
 		switch {
 		case len(now) == 0 || len(old) > 0 && old[0].Node < now[0].Node:
-			s.on.use(old[0].Node, was.Spec.Uses, -1)
-			s.on.list(old[0].Node, was.ID, false, holderUsage(was, &old[0]).Neg())
+			s.byNode.addUses(old[0].Node, was.Spec.Uses, -1)
+			s.byNode.setChain(old[0].Node, was.ID, false, holderUsage(was, &old[0]).Neg())
 			old = old[1:]
 		case len(old) == 0 || now[0].Node < old[0].Node:
-			s.on.use(now[0].Node, is.Spec.Uses, +1)
-			s.on.list(now[0].Node, is.ID, true, holderUsage(is, &now[0]))
+			s.byNode.addUses(now[0].Node, is.Spec.Uses, +1)
+			s.byNode.setChain(now[0].Node, is.ID, true, holderUsage(is, &now[0]))
 			now = now[1:]
 		default:
 			if more := holderUsage(is, &now[0]).Add(holderUsage(was, &old[0]).Neg()); more != (placement.Usage{}) {
-				s.on.add(now[0].Node, more)
+				s.byNode.add(now[0].Node, more)
 			}
 			if was.Spec != is.Spec && !slices.Equal(was.Spec.Uses, is.Spec.Uses) {
-				s.on.use(now[0].Node, was.Spec.Uses, -1)
-				s.on.use(now[0].Node, is.Spec.Uses, +1)
+				s.byNode.addUses(now[0].Node, was.Spec.Uses, -1)
+				s.byNode.addUses(now[0].Node, is.Spec.Uses, +1)
 			}
 			old, now = old[1:], now[1:]
 		}
@@ -142,11 +142,11 @@ func (s *state) countMoves(c *placement.Chain, sign int) {
 		}
 		if m.From == "" {
 			s.openMoves.Repair += sign
-			s.on.add(m.To, placement.Usage{RepairsIn: sign})
+			s.byNode.add(m.To, placement.Usage{RepairsIn: sign})
 			continue
 		}
-		s.on.add(m.To, placement.Usage{MovesIn: sign})
-		s.on.add(m.From, placement.Usage{MovesOut: sign})
+		s.byNode.add(m.To, placement.Usage{MovesIn: sign})
+		s.byNode.add(m.From, placement.Usage{MovesOut: sign})
 	}
 }
 

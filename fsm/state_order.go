@@ -6,51 +6,53 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// Order is the place of a copy among the versions of its chain: twice the version of a committed
-// content, and one more for an upload that was meant to follow it. 0 = unknown, as for a copy that
-// a build before level 6 has pulled.
+// Order ranks the copies of a chain by age; a higher value is newer. Committed content of version v has the
+// order 2v, and an upload that was meant to replace that version has 2v+1. 0 means unknown, as for a copy
+// that was pulled before feature level 6.
 type Order uint64
 
-// committed returns the order of a committed content.
-func committed(version placement.Revision) Order { return 2 * Order(version) }
+// orderOfVersion returns the order of a committed content.
+func orderOfVersion(version placement.Revision) Order { return 2 * Order(version) }
 
 // orderOf returns the order of a reported copy.
 func orderOf(item *placement.ReportItem) Order {
 	if item.Staged {
-		return committed(item.Version) + 1
+		return orderOfVersion(item.Version) + 1
 	}
-	return committed(item.Version)
+	return orderOfVersion(item.Version)
 }
 
-// firstUpload returns the order of an upload that follows no version. It is newer than any content of an earlier
-// chain with its id.
-func firstUpload(epoch placement.Epoch) Order { return committed(placement.Revision(epoch)) + 1 }
+// firstUpload returns the order of a chain's first upload, which replaces no version. The order comes from
+// the copy's epoch, so it is above that of any content of an earlier chain with the same id.
+func firstUpload(epoch placement.Epoch) Order { return orderOfVersion(placement.Revision(epoch)) + 1 }
 
-// staged reports whether the copy is an upload. Its node does not record whether it was committed.
-func (o Order) staged() bool { return o%2 == 1 }
+// isUpload reports whether the copy came from an upload. The node does not record whether the upload was
+// committed.
+func (o Order) isUpload() bool { return o%2 == 1 }
 
 // version returns the version of a committed content, or the one that an upload was meant to follow.
 func (o Order) version() placement.Revision { return placement.Revision(o / 2) }
 
-func (s UnlistedCopy) at() VersionCopy { return VersionCopy{s.Node, s.Epoch, s.Order} }
+func (s UnlistedCopy) versionCopy() VersionCopy { return VersionCopy{s.Node, s.Epoch, s.Order} }
 
-// newerThan reports whether c is known to be newer than d, which has other bytes. A pulled copy has
-// the content that was current when its epoch was assigned, which orders it if nothing else does.
+// newerThan reports whether copy c is known to be newer than copy d, which has different bytes. If an Order
+// is unknown, the epochs decide: a pulled copy has the content that was current when its epoch was
+// assigned.
 func (c VersionCopy) newerThan(d VersionCopy) bool {
 	switch {
 	case c.Order != 0 && d.Order != 0:
 		return c.Order > d.Order
-	case c.Order.staged():
+	case c.Order.isUpload():
 		return max(c.Epoch, placement.Epoch(c.Order.version())) >= d.Epoch
-	case d.Order.staged():
+	case d.Order.isUpload():
 		return c.Node == d.Node && c.Epoch > d.Epoch
 	}
 	return c.Epoch > d.Epoch
 }
 
-// newest returns the index of the version that is newer than all others, or -1 if that cannot be
+// newestVersion returns the index of the version that is newer than all others, or -1 if that cannot be
 // told.
-func newest(versions []Version) int {
+func newestVersion(versions []Version) int {
 	return slices.IndexFunc(versions, func(v Version) bool {
 		return !slices.ContainsFunc(versions, func(other Version) bool { return other.SHA256 != v.SHA256 && !v.newerThan(&other) })
 	})

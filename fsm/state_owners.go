@@ -8,23 +8,23 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// ownerTable has the owner of every chain that needs one, and of deleted chains whose owner
-// has not given them back yet. The indexes are not encoded, except for when leases were superseded.
+// ownerTable has the owner of every chain that needs one, and of deleted chains whose owner has not given
+// them back yet. The indexes are rebuilt when a snapshot is read; of a lease, only Superseded is stored.
 type ownerTable struct {
 	all    *btree.Map[placement.ChainID, *placement.Owner]
-	byNode nodeIndex // see listedUnder
+	byNode nodeIndex // the chains, grouped by ownerKey
 	leases *btree.Map[placement.Incarnation, placement.Lease]
 
 	ttlMax    time.Duration // see placement.View.LeaseMax
 	stretched bool          // see placement.View.LeasesStretched
 
-	ofNodes *btree.Map[placement.Incarnation, struct{}] // the keys of leases that are no workers
-	pooled  int                                         // how many of all have a pool
+	nodeProcesses *btree.Map[placement.Incarnation, struct{}] // the keys of leases that belong to nodes, not workers
+	pooled        int                                         // the number of owners whose chain is in a pool
 }
 
-// listedUnder returns the key of an owner in byNode. See [placement.View.OwnedOn] and
+// ownerKey returns the key of an owner in byNode. See [placement.View.OwnedOn] and
 // [placement.View.VacantIn].
-func listedUnder(o *placement.Owner) placement.NodeID {
+func ownerKey(o *placement.Owner) placement.NodeID {
 	if o.Vacant() && o.Pool != "" {
 		return placement.NodeID(o.Pool) + ":"
 	}
@@ -33,10 +33,10 @@ func listedUnder(o *placement.Owner) placement.NodeID {
 
 func newOwnerTable() ownerTable {
 	return ownerTable{
-		all:     new(btree.Map[placement.ChainID, *placement.Owner]),
-		byNode:  nodeIndex{nodes: new(btree.Map[placement.NodeID, *nodeEntry])},
-		leases:  new(btree.Map[placement.Incarnation, placement.Lease]),
-		ofNodes: new(btree.Map[placement.Incarnation, struct{}]),
+		all:           new(btree.Map[placement.ChainID, *placement.Owner]),
+		byNode:        nodeIndex{nodes: new(btree.Map[placement.NodeID, *nodeEntry])},
+		leases:        new(btree.Map[placement.Incarnation, placement.Lease]),
+		nodeProcesses: new(btree.Map[placement.Incarnation, struct{}]),
 	}
 }
 
@@ -58,17 +58,17 @@ func (o *ownerTable) set(chain placement.ChainID, is *placement.Owner) {
 		return
 	}
 	if was != nil {
-		o.byNode.list(listedUnder(was), chain, false, placement.Usage{})
-		o.count(was, -1)
+		o.byNode.setChain(ownerKey(was), chain, false, placement.Usage{})
+		o.addOwned(was, -1)
 	}
 	if is != nil {
-		o.byNode.list(listedUnder(is), chain, true, placement.Usage{})
-		o.count(is, +1)
+		o.byNode.setChain(ownerKey(is), chain, true, placement.Usage{})
+		o.addOwned(is, +1)
 	}
 }
 
-// count adds n to the number of chains that an owner's process owns.
-func (o *ownerTable) count(owner *placement.Owner, n int) {
+// addOwned adds n to the number of chains that an owner's process owns.
+func (o *ownerTable) addOwned(owner *placement.Owner, n int) {
 	if owner.Pool != "" {
 		o.pooled += n
 	}
@@ -77,12 +77,12 @@ func (o *ownerTable) count(owner *placement.Owner, n int) {
 	}
 	lease, known := o.leases.Get(owner.Incarnation)
 	if !known && owner.Pool == "" {
-		o.ofNodes.Set(owner.Incarnation, struct{}{})
+		o.nodeProcesses.Set(owner.Incarnation, struct{}{})
 	}
 	lease.Node = owner.Node
 	if lease.Chains += n; lease.Chains == 0 {
 		o.leases.Delete(owner.Incarnation)
-		o.ofNodes.Delete(owner.Incarnation)
+		o.nodeProcesses.Delete(owner.Incarnation)
 		return
 	}
 	o.leases.Set(owner.Incarnation, lease)
@@ -105,7 +105,7 @@ func (o *ownerTable) ownedBy(node placement.NodeID, process placement.Incarnatio
 // processesOf returns the processes of a node that own chains, oldest first.
 func (o *ownerTable) processesOf(node placement.NodeID) []placement.Incarnation {
 	var list []placement.Incarnation
-	o.ofNodes.Scan(func(process placement.Incarnation, _ struct{}) bool {
+	o.nodeProcesses.Scan(func(process placement.Incarnation, _ struct{}) bool {
 		if lease, _ := o.leases.Get(process); lease.Node == node {
 			list = append(list, process)
 		}
@@ -124,29 +124,29 @@ func (o *ownerTable) list() []*placement.Owner {
 	return list
 }
 
-// show adds an immutable copy of the table to a view.
-func (o *ownerTable) show(v *placement.View) {
+// copyTo adds an immutable copy of the table to a view.
+func (o *ownerTable) copyTo(v *placement.View) {
 	if o.all.Len() == 0 {
-		v.Owners, v.OwnedBy, v.Leases = nil, nil, nil // not the live ones
+		v.Owners, v.OwnedBy, v.Leases = nil, nil, nil // drop the mutable tables
 		return
 	}
 	v.Owners, v.OwnedBy, v.Leases = o.all.Copy(), heldTable{o.byNode.snapshot()}, o.leases.Copy()
-	v.NodeProcesses, v.PoolOwners = o.ofNodes.Copy(), o.pooled
+	v.NodeProcesses, v.PoolOwners = o.nodeProcesses.Copy(), o.pooled
 }
 
-// ownersOf returns a writable copy of a view's table.
-func ownersOf(v *placement.View) ownerTable {
+// forkOwners returns a writable copy of a view's table.
+func forkOwners(v *placement.View) ownerTable {
 	o := newOwnerTable()
 	o.ttlMax = v.LeaseMax
 	o.stretched = v.LeasesStretched
 	if v.Owners == nil {
 		return o
 	}
-	by := v.OwnedBy.(heldTable).nodeIndex //nolint:errcheck,forcetypeassert // show put it there
-	o.all = fork(v.Owners)
-	o.byNode = nodeIndex{nodes: fork(by.nodes), age: by.age}
-	o.leases = fork(v.Leases)
-	o.ofNodes = fork(v.NodeProcesses)
+	by := v.OwnedBy.(heldTable).nodeIndex //nolint:errcheck,forcetypeassert // copyTo put it there
+	o.all = forkTree(v.Owners)
+	o.byNode = nodeIndex{nodes: forkTree(by.nodes), gen: by.gen}
+	o.leases = forkTree(v.Leases)
+	o.nodeProcesses = forkTree(v.NodeProcesses)
 	o.pooled = v.PoolOwners
 	return o
 }

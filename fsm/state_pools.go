@@ -14,42 +14,42 @@ type poolTable struct {
 	held    bool                              // see placement.View.PoolsHeld
 	former  tree[placement.ChainID, struct{}] // see placement.View.FormerPoolChains
 
-	members      tree[placement.PoolID, *members]
+	members      tree[placement.PoolID, *poolMembers]
 	sessions     tree[string, placement.Incarnation] // by sessionKey
 	workerMemory int64                               // the part of state.chainMemory that sessions take
-	age          uint64                              // advances with each view
+	gen          uint64                              // advances with each view
 }
 
-// members is what belongs to one pool.
-type members struct {
-	age      uint64 // if it is not that of the table, a view shares the entry
+// poolMembers lists the chains and workers of one pool.
+type poolMembers struct {
+	gen      uint64 // if it differs from poolTable.gen, a view shares this entry
 	chains   tree[placement.ChainID, struct{}]
 	workers  tree[placement.Incarnation, struct{}]
-	troubled tree[placement.Incarnation, struct{}]
+	troubled tree[placement.Incarnation, struct{}] // workers that are cordoned or draining, or have a condition
 }
 
-func (m *members) show() placement.PoolMembers {
+func (m *poolMembers) view() placement.PoolMembers {
 	return placement.PoolMembers{Chains: m.chains, Workers: m.workers, Troubled: m.troubled}
 }
 
 func newPoolTable() poolTable {
 	return poolTable{
 		all: new(btree.Map[placement.PoolID, *placement.Pool]), workers: new(btree.Map[placement.Incarnation, *placement.Worker]),
-		former: new(btree.Map[placement.ChainID, struct{}]), members: new(btree.Map[placement.PoolID, *members]),
+		former: new(btree.Map[placement.ChainID, struct{}]), members: new(btree.Map[placement.PoolID, *poolMembers]),
 		sessions: new(btree.Map[string, placement.Incarnation]),
 	}
 }
 
-// show adds an immutable copy of the table to a view.
-func (p *poolTable) show(v *View) {
-	v.Pools, v.Members, v.Workers, v.FormerPoolChains = nil, nil, nil, nil // not the live ones
+// copyTo adds an immutable copy of the table to a view.
+func (p *poolTable) copyTo(v *View) {
+	v.Pools, v.Members, v.Workers, v.FormerPoolChains = nil, nil, nil, nil // drop the mutable tables
 	if p.all.Len()+p.former.Len() == 0 {
 		return
 	}
-	p.age++
+	p.gen++
 	shown := *p
-	shown.all, shown.workers, shown.former = share(p.all), share(p.workers), share(p.former)
-	shown.members, shown.sessions = share(p.members), share(p.sessions)
+	shown.all, shown.workers, shown.former = copyTree(p.all), copyTree(p.workers), copyTree(p.former)
+	shown.members, shown.sessions = copyTree(p.members), copyTree(p.sessions)
 	v.pools = &shown
 	if p.all.Len() > 0 {
 		v.Pools, v.Members, v.Workers = shown.all, membersTable{shown.members}, shown.workers
@@ -59,34 +59,35 @@ func (p *poolTable) show(v *View) {
 	}
 }
 
-// poolsOf returns a writable copy of a view's table.
-func poolsOf(v *View) poolTable {
+// forkPools returns a writable copy of a view's table.
+func forkPools(v *View) poolTable {
 	if v.pools == nil {
 		p := newPoolTable()
 		p.held = v.PoolsHeld
 		return p
 	}
 	p := *v.pools
-	p.all, p.workers, p.former = fork(p.all), fork(p.workers), fork(p.former)
-	p.members, p.sessions = fork(p.members), fork(p.sessions)
+	p.all, p.workers, p.former = forkTree(p.all), forkTree(p.workers), forkTree(p.former)
+	p.members, p.sessions = forkTree(p.members), forkTree(p.sessions)
 	return p
 }
 
-// membersOf returns the members of a pool, which must exist. Only the result of edit may be changed.
-func (p *poolTable) membersOf(id placement.PoolID) *members {
+// membersOf returns the members of a pool, which must exist. The result is read-only; use edit to change
+// it.
+func (p *poolTable) membersOf(id placement.PoolID) *poolMembers {
 	m, _ := p.members.Get(id)
 	return m
 }
 
 // edit returns the members of a pool for writing, and creates the entry if needed.
-func (p *poolTable) edit(id placement.PoolID) *members {
+func (p *poolTable) edit(id placement.PoolID) *poolMembers {
 	m := p.membersOf(id)
 	switch {
 	case m == nil:
 		type sessions = btree.Map[placement.Incarnation, struct{}]
-		m = &members{p.age, new(btree.Map[placement.ChainID, struct{}]), new(sessions), new(sessions)}
-	case m.age != p.age:
-		m = &members{p.age, fork(m.chains), fork(m.workers), fork(m.troubled)}
+		m = &poolMembers{p.gen, new(btree.Map[placement.ChainID, struct{}]), new(sessions), new(sessions)}
+	case m.gen != p.gen:
+		m = &poolMembers{p.gen, forkTree(m.chains), forkTree(m.workers), forkTree(m.troubled)}
 	default:
 		return m
 	}
@@ -140,7 +141,7 @@ func (s *state) addWorker(w *placement.Worker) {
 	if w.Eligibility != "" || len(w.Conditions) > 0 {
 		s.pools.edit(w.Pool).troubled.Set(w.ID, struct{}{})
 	}
-	s.countWorker(memoryOfWorker(w))
+	s.addWorkerMemory(memoryOfWorker(w))
 }
 
 // dropWorker removes a session.
@@ -149,10 +150,10 @@ func (s *state) dropWorker(w *placement.Worker) {
 	s.pools.sessions.Delete(sessionKey(w.Pool, w.Process))
 	s.pools.edit(w.Pool).workers.Delete(w.ID)
 	s.pools.edit(w.Pool).troubled.Delete(w.ID)
-	s.countWorker(-memoryOfWorker(w))
+	s.addWorkerMemory(-memoryOfWorker(w))
 }
 
-func (s *state) countWorker(bytes int64) {
+func (s *state) addWorkerMemory(bytes int64) {
 	s.chainMemory += bytes
 	s.pools.workerMemory += bytes
 }
@@ -179,7 +180,7 @@ func (s *state) dropMember(c *placement.Chain) {
 
 // membersTable implements placement.Table for the members of pools.
 type membersTable struct {
-	all tree[placement.PoolID, *members]
+	all tree[placement.PoolID, *poolMembers]
 }
 
 func (t membersTable) Get(id placement.PoolID) (placement.PoolMembers, bool) {
@@ -187,13 +188,13 @@ func (t membersTable) Get(id placement.PoolID) (placement.PoolMembers, bool) {
 	if !ok {
 		return placement.PoolMembers{}, false
 	}
-	return m.show(), true
+	return m.view(), true
 }
 
 func (t membersTable) Len() int { return t.all.Len() }
 
 func (t membersTable) Ascend(pivot placement.PoolID, visit func(placement.PoolID, placement.PoolMembers) bool) {
-	t.all.Ascend(pivot, func(id placement.PoolID, m *members) bool {
-		return visit(id, m.show())
+	t.all.Ascend(pivot, func(id placement.PoolID, m *poolMembers) bool {
+		return visit(id, m.view())
 	})
 }

@@ -16,7 +16,7 @@ const (
 	copyMemory      = 160
 	ownerMemory     = 400
 	acksMemory      = 256
-	memberMemory    = 192 // with the standing of its copy
+	memberMemory    = 192 // includes the replica's status report
 	specMemory      = 320
 	textMemory      = 24 // of a string in a list, without its bytes
 	tombstoneMemory = 256
@@ -27,8 +27,8 @@ const (
 	rowMemory       = 96
 )
 
-// keptShare says for which part of the quota deleted chains and kept versions do not count. Otherwise
-// deleting chains would make no room until they expire.
+// keptShare exempts deleted chains and kept versions from the quota, up to 1/keptShare of the quota.
+// Otherwise deleting chains would make no room until their records expire.
 const keptShare = 4
 
 // SpecMemory returns the estimated memory of a spec in bytes, as if no other chain shared it.
@@ -48,7 +48,7 @@ func SpecMemory(s *placement.Spec) int64 {
 	return n
 }
 
-// memoryOfText allows for the allocator, which rounds sizes up.
+// memoryOfText estimates the memory of a string, including the allocator's rounding.
 func memoryOfText(s string) int64 { return int64(textMemory + len(s) + len(s)/16) }
 
 // memoryOfChain returns the estimate for a chain with that spec, or 0 without one. It counts the desired
@@ -92,7 +92,7 @@ func memoryOfScores(t *placement.ScoreTable) int64 {
 }
 
 // memory returns the estimate for the kept versions of a chain.
-func (p *past) memory() (n int64) {
+func (p *chainPast) memory() (n int64) {
 	for i := range p.versions {
 		v := &p.versions[i]
 		n += int64(versionMemory + len(p.chain) + len(v.Actor) + len(v.Reason) + len(v.Copies)*copyMemory)
@@ -103,10 +103,10 @@ func (p *past) memory() (n int64) {
 	return n
 }
 
-// Size is the estimated memory of a state, beside its quota.
+// Size is the estimated memory of a state, together with its quota.
 type Size struct {
 	Bytes      int64            // what counts towards the quota
-	KeptBytes  int64            // of deleted chains and kept versions; only a part of them counts
+	KeptBytes  int64            // deleted chains and kept versions; free up to a quarter of the quota
 	QuotaBytes int64            // 0 = none: it is off, or no server's memory is known
 	Enforced   bool             // false = it only warns
 	Server     placement.NodeID // whose memory the quota is derived from; "" = it is configured
@@ -114,14 +114,14 @@ type Size struct {
 
 // Size returns the size of the state. Its cost depends only on the number of nodes.
 func (v *View) Size() Size {
-	return quotaOf(&v.View).with(v.chainMemory, keptMemory(v.tombstones.Len(), v.past))
+	return quotaOf(&v.View).withUsage(v.chainMemory, keptMemory(v.tombstones.Len(), v.past))
 }
 
 func keptMemory(tombstones int, past pastTable) int64 {
 	return int64(tombstones)*tombstoneMemory + *past.memory
 }
 
-// quotaOf returns the size of an empty state with the quota of v.
+// quotaOf returns a Size in which only the fields about the quota are set.
 func quotaOf(v *placement.View) (z Size) {
 	switch q := v.Config.StateQuota; {
 	case q > 0:
@@ -133,7 +133,7 @@ func quotaOf(v *placement.View) (z Size) {
 	return z
 }
 
-func (z Size) with(chains, kept int64) Size {
+func (z Size) withUsage(chains, kept int64) Size {
 	z.Bytes, z.KeptBytes = chains+max(kept-z.QuotaBytes/keptShare, 0), kept
 	return z
 }
@@ -163,17 +163,17 @@ func (z Size) refusal(what string) string {
 		"or raise the quota with holdfast config set state_quota=SIZE", units.FormatSize(z.Bytes), units.FormatSize(z.QuotaBytes), what, advice)
 }
 
-// enforcedQuota returns the quota for the specs of one operation. It is zero unless it is enforced, as it never is
-// below [placement.QuotaLevel].
+// enforcedQuota returns the quota to check an operation against. The result is zero unless a quota is set,
+// which is never the case below [placement.QuotaLevel].
 func (t *tx) enforcedQuota() Size {
 	if t.config.StateQuota == placement.QuotaUnset {
 		return Size{}
 	}
-	v := t.live()
+	v := t.liveView()
 	return quotaOf(&v)
 }
 
-// mayGrow reports whether the quota allows a chain, which may be nil, to get a spec.
+// mayGrow reports whether the quota has room for a chain's new spec. old is nil for a new chain.
 func (t *tx) mayGrow(quota Size, old *placement.Chain, id placement.ChainID, spec *placement.Spec) (Size, bool) {
 	if !quota.Enforced {
 		return quota, true
@@ -191,8 +191,8 @@ func (t *tx) mayGrow(quota Size, old *placement.Chain, id placement.ChainID, spe
 // workerReserveMin is the least memory in bytes that sessions may take, however full the state is.
 const workerReserveMin = 1 << 20
 
-// mayJoin reports whether the quota allows another session. Sessions may always take a part of it, or a
-// full state would keep the workers of a pool from being replaced.
+// mayJoin reports whether the quota has room for another worker session. A part of the quota is always open
+// to sessions. Otherwise, once the state is full, no worker could be replaced.
 func (t *tx) mayJoin(w *placement.Worker) (Size, bool) {
 	quota, more := t.enforcedQuota(), memoryOfWorker(w)
 	if t.pools.workerMemory+more <= max(quota.QuotaBytes/keptShare, workerReserveMin) {
@@ -206,11 +206,11 @@ func (t *tx) hasRoom(quota Size, more int64) (Size, bool) {
 	if !quota.Enforced {
 		return quota, true
 	}
-	z := quota.with(t.chainMemory, keptMemory(t.tombstones.Len(), t.past))
+	z := quota.withUsage(t.chainMemory, keptMemory(t.tombstones.Len(), t.past))
 	return z, more <= 0 || z.Bytes+more <= z.QuotaBytes
 }
 
-// nextQuota returns the quota that the state stores when a configuration with the wanted one is put.
+// nextQuota returns the quota to store for a [PutConfig] that asks for the wanted quota.
 func nextQuota(present, wanted placement.Quota) placement.Quota {
 	switch wanted {
 	case placement.QuotaUnset:
@@ -222,14 +222,16 @@ func nextQuota(present, wanted placement.Quota) placement.Quota {
 	}
 }
 
-// foundedWithQuota reports whether a build that knows the quota has founded the cluster: its lineage is then
-// a UUID of version 8. Genesis has no field for this, because builds of every level must be able to read it.
-func (s *state) foundedWithQuota() bool {
+// isNewWithQuota reports whether the cluster is still at the first feature level, and was bootstrapped by a
+// build that supports the state quota. Such a build uses a version 8 UUID as the lineage. [Genesis] has no
+// field for this, because builds of every feature level must be able to decode it.
+func (s *state) isNewWithQuota() bool {
 	return s.level == feature.Base && len(s.lineage) == 36 && s.lineage[13:15] == "-8"
 }
 
-// restoreBytesMax returns the size of the largest state that may be restored over v, or 0 if there is no limit.
-// It is above the quota, because a restore is a repair. It only keeps the servers from running out of memory.
+// restoreBytesMax returns the size of the largest state that may be restored over v, or 0 if there is no
+// limit. The limit is above the quota, which should not block a recovery. It only keeps the servers from
+// running out of memory.
 func restoreBytesMax(v *View) int64 {
 	z := v.Size()
 	if _, memory := v.SmallestServer(); z.Enforced && memory > 0 {

@@ -93,7 +93,7 @@ func TestS34DeletedChainsCount(t *testing.T) {
 	}
 }
 
-// Only a cluster that was founded with the quota enforces it unasked. It follows the smallest server.
+// Only a cluster that was bootstrapped with the quota enforces it unasked. It follows the smallest server.
 func TestS34WhoEnforces(t *testing.T) {
 	for _, c := range []struct {
 		lineage  string

@@ -6,8 +6,8 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// ring is a queue in revision order. A copy of the struct is an immutable view: later
-// entries are beyond its length.
+// ring is a queue in revision order. A copy of the struct is an immutable snapshot, because later pushes
+// write only beyond the copy's length.
 type ring[T any] struct {
 	blocks []*[ringBlock]ringEntry[T]
 	first  int // removed entries of the first block
@@ -48,17 +48,17 @@ func (r *ring[T]) pop() placement.Revision {
 	return at
 }
 
-// from returns the index of the first entry at or after a revision.
-func (r *ring[T]) from(at placement.Revision) int {
+// search returns the index of the first entry at or after a revision.
+func (r *ring[T]) search(at placement.Revision) int {
 	return sort.Search(r.n, func(i int) bool { return r.at(i).revision >= at })
 }
 
-// newest calls visit for each entry before that revision (0 = all), newest first, until
+// descend calls visit for each entry before that revision (0 = all), newest first, until
 // visit returns false.
-func (r *ring[T]) newest(before placement.Revision, visit func(*T) bool) {
+func (r *ring[T]) descend(before placement.Revision, visit func(*T) bool) {
 	i := r.n
 	if before != 0 {
-		i = r.from(before)
+		i = r.search(before)
 	}
 	for i--; i >= 0 && visit(&r.at(i).value); i-- {
 	}
@@ -66,7 +66,7 @@ func (r *ring[T]) newest(before placement.Revision, visit func(*T) bool) {
 
 // get returns the entry with exactly that revision, or nil.
 func (r *ring[T]) get(at placement.Revision) *T {
-	if i := r.from(at); i < r.n && r.at(i).revision == at {
+	if i := r.search(at); i < r.n && r.at(i).revision == at {
 		return &r.at(i).value
 	}
 	return nil

@@ -40,7 +40,7 @@ func TestRing(t *testing.T) {
 			var got []placement.Revision
 			for i := range v.ring.len() {
 				e := v.ring.at(i)
-				if x := v.ring.get(e.revision); x == nil || *x != int(e.revision)*2 || v.ring.from(e.revision) != i {
+				if x := v.ring.get(e.revision); x == nil || *x != int(e.revision)*2 || v.ring.search(e.revision) != i {
 					t.Fatalf("revision %d at %d: found %v", e.revision, i, x)
 				}
 				got = append(got, e.revision)

@@ -4,12 +4,12 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// specs is a cache that lets chains with equal specs share one. It has one slot per hash,
+// specCache is a cache that lets chains with equal specs share one. It has one slot per hash,
 // so its size is fixed. A spec that collides with another replaces it.
-type specs [1024]*placement.Spec
+type specCache [1024]*placement.Spec
 
-// share returns a spec equal to s, which other chains may use too.
-func (p *specs) share(s *placement.Spec) *placement.Spec {
+// intern returns a spec equal to s, which other chains may use too.
+func (p *specCache) intern(s *placement.Spec) *placement.Spec {
 	place := &p[specHash(s)%uint64(len(p))]
 	if *place == nil || !(*place).Equal(s) {
 		*place = s

@@ -15,14 +15,14 @@ func (v *View) Tasks(node placement.NodeID) placement.Tasks {
 	v.ChainsOn(node, func(c *placement.Chain, h *placement.Holder) bool {
 		if v.hasTask(&tasks, c, h) {
 			tasks.List = append(tasks.List, v.task(c, h))
-			tasks.Keep = v.keptOn(tasks.Keep, node, c.ID, true)
+			tasks.Keep = v.appendKept(tasks.Keep, node, c.ID, true)
 		}
 		return true
 	})
 	byChain := func(t placement.Task, id placement.ChainID) int { return cmp.Compare(t.Chain, id) }
 	for _, id := range v.past.chainsOn(node) {
 		if _, listed := slices.BinarySearchFunc(tasks.List, id, byChain); !listed {
-			tasks.Keep = v.keptOn(tasks.Keep, node, id, false)
+			tasks.Keep = v.appendKept(tasks.Keep, node, id, false)
 		}
 	}
 	return tasks
@@ -37,11 +37,11 @@ func (v *View) TasksFor(node placement.NodeID, chains []placement.ChainID) place
 		if c != nil {
 			if h := c.Holder(node); h != nil && v.hasTask(&tasks, c, h) {
 				tasks.List = append(tasks.List, v.task(c, h))
-				tasks.Keep = v.keptOn(tasks.Keep, node, id, true)
+				tasks.Keep = v.appendKept(tasks.Keep, node, id, true)
 				continue
 			}
 		}
-		tasks.Keep = v.keptOn(tasks.Keep, node, id, false)
+		tasks.Keep = v.appendKept(tasks.Keep, node, id, false)
 		tasks.Gone = append(tasks.Gone, id)
 	}
 	return tasks
@@ -79,24 +79,25 @@ func (v *View) tasksWithoutList(node placement.NodeID) placement.Tasks {
 	if v.Awaited(node) {
 		return tasks
 	}
-	// A discard order covers all versions under an epoch. So it is sent only if each of
-	// them is superfluous, and requires a proof if one of them does.
+	// An order to discard names an epoch, and deletes all the node's versions with that epoch. So the order is
+	// sent only if every such version is superfluous. If one of them needs its successor verified first, the
+	// whole order does.
 	var x placement.Discard
 	wanted := false
-	other := false // it is not the copy that the node may own
+	other := false // the copy is not the one that the node would use as the chain's owner
 	end := func() {
 		if x.Chain != "" && !wanted && (other || !v.Owns(x.Chain, node)) {
 			tasks.Discard = append(tasks.Discard, x)
 		}
 	}
 	v.UnlistedCopies(node, func(s UnlistedCopy) bool {
-		tasks.WantInventory = tasks.WantInventory || v.wanted(s) || v.needless(s)
+		tasks.WantInventory = tasks.WantInventory || v.wouldAdopt(s) || v.wouldDiscard(s)
 		if x.Chain != s.Chain || x.Epoch != s.Epoch || x.Foreign != s.Foreign {
 			end()
 			x, wanted = placement.Discard{Chain: s.Chain, Epoch: s.Epoch, Foreign: s.Foreign}, false
 		}
-		other = s.released() || (tasks.EmptyReady && v.Holds(node, s.Chain))
-		if !v.superfluous(s) {
+		other = s.isReleased() || (tasks.EmptyReady && v.Holds(node, s.Chain))
+		if !v.mayDiscard(s) {
 			wanted = true
 		} else if next := v.onlySuccessor(s); next.Node != "" {
 			x.Successor, x.SHA256 = next, s.SHA256
@@ -107,11 +108,11 @@ func (v *View) tasksWithoutList(node placement.NodeID) placement.Tasks {
 	return tasks
 }
 
-// onlySuccessor returns the copy that must prove its bytes before s is deleted, because it
-// would be the only live one left.
+// onlySuccessor returns the only live copy that would remain after s is deleted, or the zero Source. That
+// copy's hash must be verified before the deletion.
 func (v *View) onlySuccessor(s UnlistedCopy) placement.Source {
 	c := v.Chain(s.Chain)
-	if c == nil || c.Content == nil || s.SHA256 != c.SHA256() || !s.ofCluster() || s.deletedWith(v.tombstones) ||
+	if c == nil || c.Content == nil || s.SHA256 != c.SHA256() || !s.madeByCluster() || s.isDeleted(v.tombstones) ||
 		v.FeatureLevel < feature.Adoption {
 		return placement.Source{}
 	}
@@ -151,10 +152,13 @@ func (v *View) task(c *placement.Chain, h *placement.Holder) placement.Task {
 	return t
 }
 
-// keptOn appends the copies of a chain that node must keep. A node with a task for the chain deletes superseded
-// copies without asking, so it is also told of those that it may have.
-func (v *View) keptOn(list []placement.Kept, node placement.NodeID, id placement.ChainID, task bool) []placement.Kept {
-	list = v.past.keptOn(list, node, id)
+// appendKept appends the copies of a chain that the node must keep. A node with a task for the chain
+// deletes superseded copies without asking. So if task is true, the list also names the node's doubted
+// copies, and versions that the node may have without the state knowing.
+func (v *View) appendKept(
+	list []placement.Kept, node placement.NodeID, id placement.ChainID, task bool,
+) []placement.Kept {
+	list = v.past.appendKept(list, node, id)
 	if !task || v.FeatureLevel < feature.Steady {
 		return list
 	}
@@ -170,7 +174,7 @@ func (v *View) keptOn(list []placement.Kept, node placement.NodeID, id placement
 	for _, x := range v.past.of(id).versions {
 		gaveWay := func(s UnlistedCopy) bool { return s.SHA256 == x.SHA256 && s.Verdict == CopyDiscard }
 		replaced := x.SHA256 != "" && x.Data == "" && x.SHA256 != v.Chain(id).SHA256()
-		if replaced && x.on(node) < 0 && v.Node(node).EmptyReady() && !slices.ContainsFunc(unlisted, gaveWay) {
+		if replaced && x.indexOn(node) < 0 && v.Node(node).EmptyReady() && !slices.ContainsFunc(unlisted, gaveWay) {
 			list = append(list, placement.Kept{Chain: id, SHA256: x.SHA256})
 		}
 	}

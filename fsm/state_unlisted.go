@@ -15,7 +15,7 @@ import (
 type unlistedCopies struct {
 	byNode   tree[string, UnlistedCopy] // the snapshot has only this one
 	byChain  tree[string, UnlistedCopy]
-	expiring tree[string, UnlistedCopy] // a part of byNode
+	expiring tree[string, UnlistedCopy] // the subset of byNode that has an expiry
 }
 
 func newUnlistedCopies() unlistedCopies {
@@ -24,12 +24,12 @@ func newUnlistedCopies() unlistedCopies {
 }
 
 func (u unlistedCopies) copy() unlistedCopies {
-	return unlistedCopies{share(u.byNode), share(u.byChain), share(u.expiring)}
+	return unlistedCopies{copyTree(u.byNode), copyTree(u.byChain), copyTree(u.expiring)}
 }
 
 func (u unlistedCopies) set(s UnlistedCopy) {
 	key := s.key(string(s.Node), string(s.Chain))
-	if s.expiring() {
+	if s.isExpiring() {
 		u.expiring.Set(key, s)
 	} else {
 		u.expiring.Delete(key)
@@ -45,8 +45,8 @@ func (u unlistedCopies) delete(s UnlistedCopy) {
 	u.byChain.Delete(s.key(string(s.Chain), string(s.Node)))
 }
 
-// has returns the stored entry for a reported copy.
-func (u unlistedCopies) has(s UnlistedCopy) (UnlistedCopy, bool) {
+// get returns the stored entry for a reported copy.
+func (u unlistedCopies) get(s UnlistedCopy) (UnlistedCopy, bool) {
 	return mapOf(u.byNode).Get(s.key(string(s.Node), string(s.Chain)))
 }
 
@@ -94,18 +94,19 @@ func (s UnlistedCopy) key(first, second string) string {
 // Unadopted reports whether only an operator can decide about the copy: its chain does not
 // exist, or this cluster neither made nor adopted it.
 func (s UnlistedCopy) Unadopted() bool {
-	return s.Verdict == CopyOrphan || (s.unrelated() && s.Verdict == CopyWait)
+	return s.Verdict == CopyOrphan || (s.isUnproven() && s.Verdict == CopyWait)
 }
 
-// expiring reports whether s is an unsaved copy that is still kept.
-func (s UnlistedCopy) expiring() bool { return s.Expires != placement.Never && s.Unadopted() }
+// isExpiring reports whether s is an unsaved copy that is still kept.
+func (s UnlistedCopy) isExpiring() bool { return s.Expires != placement.Never && s.Unadopted() }
 
-// unrelated reports whether no copy of its chain replaces s.
-func (s UnlistedCopy) unrelated() bool { return s.Foreign || s.Doubted }
+// isUnproven reports whether the copy is foreign or doubted. Its epoch then does not prove that other
+// copies have replaced it.
+func (s UnlistedCopy) isUnproven() bool { return s.Foreign || s.Doubted }
 
-// ofCluster reports whether s is known to be the work of a cluster, this one or another. Other data was on its
-// node before Holdfast.
-func (s UnlistedCopy) ofCluster() bool { return !s.Foreign || s.Origin != "" }
+// madeByCluster reports whether a Holdfast cluster, this one or another, is known to have made the copy.
+// Otherwise the data counts as having been on the node before Holdfast.
+func (s UnlistedCopy) madeByCluster() bool { return !s.Foreign || s.Origin != "" }
 
 // unlistedIn returns the known unlisted copies that the inventory, or its part, covers.
 func (t *tx) unlistedIn(b *placement.Report) []UnlistedCopy {
@@ -136,7 +137,7 @@ func (t *tx) dropUnlisted(node placement.NodeID, chain placement.ChainID, epoch 
 // reported ones, and returns a verdict on each. A chain that has never had a copy adopts
 // the existing ones. n is the node before this inventory.
 func (t *tx) answerUnlisted(b *placement.Report, held []placement.ReportItem, n *placement.Node) []CopyAnswer {
-	if t.outdated(b) {
+	if t.isOutdated(b) {
 		return nil
 	}
 	start, before := t.rev, t.unlistedIn(b)
@@ -160,7 +161,7 @@ func (t *tx) answerUnlisted(b *placement.Report, held []placement.ReportItem, n 
 				s.Order = firstUpload(item.Epoch)
 			}
 		}
-		k, _ := known.has(s)
+		k, _ := known.get(s)
 		old := CopyVerdict("")
 		if k.Foreign == s.Foreign {
 			old = k.Verdict
@@ -171,17 +172,17 @@ func (t *tx) answerUnlisted(b *placement.Report, held []placement.ReportItem, n 
 		}
 		c, e := t.chain(s.Chain), t.evidence()
 		s.Doubted = t.isDoubted(s, k, c, n)
-		if t.keptTwice(s, c) {
-			old = CopyDiscard // the version does not need this copy
+		if t.duplicatesVersion(s, c) {
+			old = CopyDiscard // the node has another copy of this version
 		}
 		if c != nil && c.Holder(b.Node) != nil {
-			s.Verdict = e.judgeBeside(c, s, old)
+			s.Verdict = e.judgeOnHolder(c, s, old)
 			// A revert may be taking over a copy of a deleted chain. If the state forgot that copy, an order to
 			// discard another one of the same epoch would erase it.
 			reverted := t.level >= feature.Reverted && s.Verdict == CopyAdopt
-			if s.deletedWith(t.tombstones) && t.hasNoTask(c, b.Node) {
+			if s.isDeleted(t.tombstones) && t.hasNoTask(c, b.Node) {
 				s.Verdict = CopyDiscard
-			} else if s.Verdict == "" || (s.deletedWith(t.tombstones) && s.Verdict != CopyDiscard && !reverted) {
+			} else if s.Verdict == "" || (s.isDeleted(t.tombstones) && s.Verdict != CopyDiscard && !reverted) {
 				continue // the listed copy itself, an older version, or work in progress
 			}
 		} else if s.Verdict = e.judge(c, s, old); s.Verdict == CopyAdopt && !c.BackedOff(s.Node, t.now) {
@@ -198,24 +199,24 @@ func (t *tx) answerUnlisted(b *placement.Report, held []placement.ReportItem, n 
 	}
 	listed := b.Revision
 	if t.rev != start || !slices.Equal(before, t.unlistedIn(b)) {
-		t.changed(Change{Revision: t.nextRevision(), Kind: ChangeNode, ID: string(b.Node)})
-		listed = t.rev // the node learns of this change before it lists again
+		t.noteChange(Change{Revision: t.nextRevision(), Kind: ChangeNode, ID: string(b.Node)})
+		listed = t.rev // accept only inventories that have seen this change
 	}
 	if b.Until == "" { // the last part
-		t.listedAt(b.Node, listed)
+		t.setMinInventory(b.Node, listed)
 	}
 	return t.answersFor(now)
 }
 
-// outdated reports whether unlisted copies have been adopted or dropped since the inventory
+// isOutdated reports whether unlisted copies have been adopted or dropped since the inventory
 // was taken. The node must then list them again.
-func (t *tx) outdated(b *placement.Report) bool {
+func (t *tx) isOutdated(b *placement.Report) bool {
 	return t.level >= feature.Adoption && b.Revision < t.node(b.Node).Listed
 }
 
-// listedAt makes the state ignore inventories older than that revision when they concern
-// unlisted copies. It needs no new revision, because no reader waits for it.
-func (s *state) listedAt(id placement.NodeID, at placement.Revision) {
+// setMinInventory makes the state ignore the unlisted copies in a node's inventories from before the given
+// revision. The node keeps its revision, because no reader waits for this change.
+func (s *state) setMinInventory(id placement.NodeID, at placement.Revision) {
 	if old := s.node(id); s.level >= feature.Adoption && old.Listed < at {
 		n := *old
 		n.Listed = at
@@ -226,7 +227,7 @@ func (s *state) listedAt(id placement.NodeID, at placement.Revision) {
 func (t *tx) answersFor(copies []UnlistedCopy) []CopyAnswer {
 	var answers []CopyAnswer
 	for _, s := range copies {
-		if present, ok := t.unlisted.has(s); ok {
+		if present, ok := t.unlisted.get(s); ok {
 			answers = append(answers, CopyAnswer{s.Chain, s.Epoch, present.Verdict})
 		}
 	}
@@ -236,7 +237,7 @@ func (t *tx) answersFor(copies []UnlistedCopy) []CopyAnswer {
 // updateForeign updates the chain's list of nodes with a copy that this cluster neither
 // made nor adopted.
 func (t *tx) updateForeign(id placement.ChainID) {
-	old := t.withCopies(id)
+	old := t.nonPoolChain(id)
 	if old == nil || t.level < feature.Adoption {
 		return
 	}
@@ -251,7 +252,7 @@ func (t *tx) updateForeign(id placement.ChainID) {
 func (s *state) setForeign(c *placement.Chain) {
 	c.Foreign = s.foreignNodes(c.ID)
 	c.LastResort = nil
-	stays := func(x UnlistedCopy) bool { return x.unrelated() && !x.Interrupted }
+	stays := func(x UnlistedCopy) bool { return x.isUnproven() && !x.Interrupted }
 	for _, node := range c.Foreign {
 		if !slices.ContainsFunc(s.unlisted.on(node, c.ID), stays) {
 			c.LastResort = append(c.LastResort, node)
@@ -259,8 +260,9 @@ func (s *state) setForeign(c *placement.Chain) {
 	}
 }
 
-// foreignNodes returns the nodes with such a copy, in order. A doubted one counts only in a runner, where a new
-// copy might take its place.
+// foreignNodes returns, in order, the nodes that have a foreign or doubted copy of the chain. A doubted
+// copy in the built-in store does not count from feature level 13 on, because the store can hold a new copy
+// beside it. A runner might overwrite it.
 func (s *state) foreignNodes(chain placement.ChainID) []placement.NodeID {
 	var nodes []placement.NodeID
 	for _, x := range s.unlisted.of(chain) {
@@ -268,7 +270,7 @@ func (s *state) foreignNodes(chain placement.ChainID) []placement.NodeID {
 			continue
 		}
 		stored := x.Doubted && s.level >= feature.Steady && s.keepsVersions(x.Node)
-		if x.unrelated() && !stored && x.Verdict != CopyAdopt && !x.released() && !slices.Contains(nodes, x.Node) {
+		if x.isUnproven() && !stored && x.Verdict != CopyAdopt && !x.isReleased() && !slices.Contains(nodes, x.Node) {
 			nodes = append(nodes, x.Node)
 		}
 	}

@@ -30,7 +30,7 @@ const (
 	VersionDeleted     VersionState = "deleted"     // the chain was deleted
 	VersionReplaced    VersionState = "replaced"    // an operator or a recovery chose another version
 	VersionUncommitted VersionState = "uncommitted" // an upload that was refused or never committed
-	VersionLeftBehind  VersionState = "left-behind" // a lossy grant chose another copy
+	VersionLeftBehind  VersionState = "left-behind" // a new primary may lack writes of this database copy
 	VersionFound       VersionState = "found"       // a recovery found it, and it may be the newest
 	VersionOlder       VersionState = "older"       // not kept: its node deletes it when the chain has enough copies
 	VersionForeign     VersionState = "foreign"     // this cluster did not make it
@@ -41,18 +41,18 @@ type Version struct {
 	State     VersionState
 	SHA256    string // "" for a deleted chain of which only the spec is kept
 	SizeBytes int64
-	Copies    []VersionCopy      // at most one per node; none if all gave way or were lost
-	Spec      *placement.Spec    // of a deleted chain, or one with Data
-	Kept      placement.Revision // since when
+	Copies    []VersionCopy      // at most one per node; empty if all were lost, or deleted for room
+	Spec      *placement.Spec    // set for a deleted chain, and for a database
+	Kept      placement.Revision // the revision since which the version is kept
 	Expires   placement.Time     // Never = when an operator decides
-	Wall      time.Time          // of Kept, for display
+	Wall      time.Time          // the wall-clock time of Kept, for display
 	Actor     string             // who deleted or replaced it
 	Reason    string
 
-	// Data is the [placement.Replication].ID of the copies of a chain with acks. SHA256 then only names the
-	// version, and the size is not known. Level 12.
+	// Data is the [placement.Replication].ID if the version belongs to a database. SHA256 is then only a name
+	// for the version, and the size is unknown. Added in feature level 12.
 	Data        string
-	Replication *placement.Replication // of a deleted chain with Data
+	Replication *placement.Replication // set for a deleted database
 }
 
 // VersionCopy is a copy of a [Version].
@@ -62,43 +62,45 @@ type VersionCopy struct {
 	Order Order
 }
 
-// on returns the index of the copy on node, or -1.
-func (v *Version) on(node placement.NodeID) int {
+// indexOn returns the index of the copy on node, or -1.
+func (v *Version) indexOn(node placement.NodeID) int {
 	return slices.IndexFunc(v.Copies, func(c VersionCopy) bool { return c.Node == node })
 }
 
-// isAwaited reports whether the state remembers v only because a node may yet list it.
+// isAwaited reports whether the version has no known copy, and is remembered only because a node may still
+// report one.
 func (v *Version) isAwaited() bool { return len(v.Copies) == 0 && v.State != VersionDeleted }
 
-// past is what the state knows of a chain's other versions. A stored one is immutable.
-type past struct {
-	chain    placement.ChainID
-	versions []Version // in the order in which they were kept
-	refused  []refusedUpload
-	gaps     []gap
-	search   placement.Revision // when the last copy of the current content was given up; 0 = no search
-	chosen   placement.Revision // the content version that a recovery chose, until a client replaces it
-	fenced   placement.Token    // owners up to this token have read a content that was replaced without them
+// chainPast records the versions of a chain other than its current content, and the progress of any
+// recovery. It is immutable once it is stored in a pastTable.
+type chainPast struct {
+	chain       placement.ChainID
+	versions    []Version // in the order in which they were kept
+	refused     []refusedUpload
+	gaps        []versionGap
+	searchSince placement.Revision // when the search for a surviving version began; 0 = no search
+	autoChosen  placement.Revision // the content version that a recovery chose, until a client replaces it
+	fencedToken placement.Token    // uploads up to this token are refused: their owner read replaced content
 }
 
-func (p *past) empty() bool {
-	return len(p.versions)+len(p.refused)+len(p.gaps) == 0 && p.search == 0 && p.chosen == 0 && p.fenced == 0
+func (p *chainPast) isEmpty() bool {
+	return len(p.versions)+len(p.refused)+len(p.gaps) == 0 && p.searchSince == 0 && p.autoChosen == 0 && p.fencedToken == 0
 }
 
 // index returns the index of the version with that hash, or -1.
-func (p *past) index(sha string) int {
+func (p *chainPast) index(sha string) int {
 	return slices.IndexFunc(p.versions, func(v Version) bool { return v.SHA256 == sha })
 }
 
 // take removes a version and returns it.
-func (p *past) take(i int) Version {
+func (p *chainPast) take(i int) Version {
 	v := p.versions[i]
 	p.versions = slices.Delete(p.versions, i, i+1)
 	return v
 }
 
 // lastDeleted returns the index of the version that the last deletion left, or -1.
-func (p *past) lastDeleted() int {
+func (p *chainPast) lastDeleted() int {
 	for i, v := range slices.Backward(p.versions) {
 		if v.State == VersionDeleted {
 			return i
@@ -107,8 +109,8 @@ func (p *past) lastDeleted() int {
 	return -1
 }
 
-// expires returns when the first version expires, or Never.
-func (p *past) expires() placement.Time {
+// firstExpiry returns when the first version expires, or Never.
+func (p *chainPast) firstExpiry() placement.Time {
 	first := placement.Never
 	for i := range p.versions {
 		if at := p.versions[i].Expires; at != placement.Never && (first == placement.Never || at < first) {
@@ -118,26 +120,29 @@ func (p *past) expires() placement.Time {
 	return first
 }
 
-// undecided reports whether only an operator or a running search can give up a version.
-func (p *past) undecided() bool {
-	return p.search != 0 || slices.ContainsFunc(p.versions, func(v Version) bool { return v.Expires == placement.Never })
+// isUndecided reports whether the chain is searching for a surviving version, or has a version that never
+// expires, and so waits for an operator.
+func (p *chainPast) isUndecided() bool {
+	return p.searchSince != 0 || slices.ContainsFunc(p.versions, func(v Version) bool {
+		return v.Expires == placement.Never
+	})
 }
 
-// pastTable has the past of each chain that has one. A snapshot has only byChain and the
-// fields of recoveries.
+// pastTable holds the chainPast of each chain that has one. A snapshot stores only byChain and recoveries;
+// the other fields are derived.
 type pastTable struct {
-	byChain   tree[placement.ChainID, *past]
+	byChain   tree[placement.ChainID, *chainPast]
 	byNode    tree[string, placement.ChainID]   // chains with a kept copy, by node
 	expiries  tree[string, placement.ChainID]   // by their first expiry
-	undecided tree[placement.ChainID, struct{}] // see past.undecided
+	undecided tree[placement.ChainID, struct{}] // see chainPast.isUndecided
 	bytes     tree[placement.NodeID, int64]     // of the copies that will expire
-	memory    *int64                            // total of past.memory
+	memory    *int64                            // total of chainPast.memory
 	recoveries
 }
 
 func newPastTable() pastTable {
 	return pastTable{
-		byChain: new(btree.Map[placement.ChainID, *past]), byNode: new(btree.Map[string, placement.ChainID]),
+		byChain: new(btree.Map[placement.ChainID, *chainPast]), byNode: new(btree.Map[string, placement.ChainID]),
 		expiries: new(btree.Map[string, placement.ChainID]), undecided: new(btree.Map[placement.ChainID, struct{}]),
 		bytes: new(btree.Map[placement.NodeID, int64]), memory: new(int64),
 	}
@@ -145,26 +150,29 @@ func newPastTable() pastTable {
 
 func (t pastTable) copy() pastTable {
 	return pastTable{
-		share(t.byChain), share(t.byNode), share(t.expiries), share(t.undecided), share(t.bytes),
+		copyTree(t.byChain), copyTree(t.byNode), copyTree(t.expiries), copyTree(t.undecided), copyTree(t.bytes),
 		new(*t.memory), t.recoveries,
 	}
 }
 
-// fork is copy for a table that other goroutines may read.
+// fork is like the method copy, but is safe while other goroutines read the table.
 func (t pastTable) fork() pastTable {
-	return pastTable{fork(t.byChain), fork(t.byNode), fork(t.expiries), fork(t.undecided), fork(t.bytes), new(*t.memory), t.recoveries}
+	return pastTable{
+		forkTree(t.byChain), forkTree(t.byNode), forkTree(t.expiries), forkTree(t.undecided), forkTree(t.bytes),
+		new(*t.memory), t.recoveries,
+	}
 }
 
-// of returns the past of a chain, which the caller must not change.
-func (t pastTable) of(id placement.ChainID) past {
+// of returns the chainPast of a chain, which the caller must not change.
+func (t pastTable) of(id placement.ChainID) chainPast {
 	if p, ok := t.byChain.Get(id); ok {
 		return *p
 	}
-	return past{chain: id}
+	return chainPast{chain: id}
 }
 
-// edit returns a copy of the past of a chain that may be changed.
-func (t pastTable) edit(id placement.ChainID) *past {
+// edit returns a copy of the chainPast of a chain that may be changed.
+func (t pastTable) edit(id placement.ChainID) *chainPast {
 	p := t.of(id)
 	p.versions, p.refused, p.gaps = slices.Clone(p.versions), slices.Clone(p.refused), slices.Clone(p.gaps)
 	for i := range p.versions {
@@ -174,18 +182,18 @@ func (t pastTable) edit(id placement.ChainID) *past {
 }
 
 // set stores p, which must not be changed afterwards.
-func (t pastTable) set(p *past) {
+func (t pastTable) set(p *chainPast) {
 	if old, ok := t.byChain.Delete(p.chain); ok {
-		t.account(old, -1)
+		t.reindex(old, -1)
 	}
-	if !p.empty() {
+	if !p.isEmpty() {
 		t.byChain.Set(p.chain, p)
-		t.account(p, +1)
+		t.reindex(p, +1)
 	}
 }
 
-// account adds p to the derived tables, or removes it.
-func (t pastTable) account(p *past, sign int64) {
+// reindex adds a chain's versions to the derived tables (sign +1), or removes them (-1).
+func (t pastTable) reindex(p *chainPast, sign int64) {
 	index := func(m tree[string, placement.ChainID], key string) {
 		if sign > 0 {
 			m.Set(key, p.chain)
@@ -194,10 +202,10 @@ func (t pastTable) account(p *past, sign int64) {
 		}
 	}
 	*t.memory += sign * p.memory()
-	if at := p.expires(); at != placement.Never {
+	if at := p.firstExpiry(); at != placement.Never {
 		index(t.expiries, expiryKey(at, string(p.chain)))
 	}
-	if t.undecided.Delete(p.chain); sign > 0 && p.undecided() {
+	if t.undecided.Delete(p.chain); sign > 0 && p.isUndecided() {
 		t.undecided.Set(p.chain, struct{}{})
 	}
 	for i := range p.versions {
@@ -228,10 +236,10 @@ func (t pastTable) chainsOn(node placement.NodeID) []placement.ChainID {
 	return list
 }
 
-// keptOn appends the copies of a chain that node must keep.
-func (t pastTable) keptOn(list []placement.Kept, node placement.NodeID, id placement.ChainID) []placement.Kept {
+// appendKept appends the copies of a chain that node must keep.
+func (t pastTable) appendKept(list []placement.Kept, node placement.NodeID, id placement.ChainID) []placement.Kept {
 	for _, v := range t.of(id).versions {
-		if i := v.on(node); i >= 0 {
+		if i := v.indexOn(node); i >= 0 {
 			list = append(list, placement.Kept{Chain: id, Epoch: v.Copies[i].Epoch, SHA256: v.SHA256})
 		}
 	}
@@ -239,22 +247,22 @@ func (t pastTable) keptOn(list []placement.Kept, node placement.NodeID, id place
 }
 
 // putPast stores p, and notifies the nodes that keep its versions.
-func (s *state) putPast(p *past) {
+func (s *state) putPast(p *chainPast) {
 	if len(p.versions) == 0 && s.chain(p.chain) == nil {
-		p.gaps = nil // nothing is left that they could continue
+		p.gaps = nil // without a chain or a version, the gaps have no use
 	}
 	s.past.set(p)
 	if s.updateRetained(p) {
 		s.putChain(s.chain(p.chain).Clone())
 	}
-	s.changed(Change{Revision: s.nextRevision(), Kind: ChangeVersions, ID: string(p.chain)})
+	s.noteChange(Change{Revision: s.nextRevision(), Kind: ChangeVersions, ID: string(p.chain)})
 }
 
-// versionsOf returns the versions in p, and those that the state knows nodes to have without
-// keeping them.
-func versionsOf(p *past, c *placement.Chain, unlisted unlistedCopies, level int) []Version {
+// versionsOf returns the kept versions of a chain, followed by the other contents that nodes are known to
+// have: older, foreign and doubted ones. c may be nil.
+func versionsOf(p *chainPast, c *placement.Chain, unlisted unlistedCopies, level int) []Version {
 	list := slices.DeleteFunc(slices.Clone(p.versions), func(v Version) bool {
-		// A restore that changes the origin makes the copies of a version foreign.
+		// After a restore of another cluster's snapshot, the copies of a version count as foreign.
 		isCopy := func(s UnlistedCopy) bool { return s.Foreign && s.SHA256 == v.SHA256 && s.Unadopted() }
 		moved := level >= feature.Steady && c != nil && v.SHA256 != "" && len(v.Copies) == 0
 		return v.isAwaited() || (moved && slices.ContainsFunc(unlisted.of(c.ID), isCopy))
@@ -263,7 +271,7 @@ func versionsOf(p *past, c *placement.Chain, unlisted unlistedCopies, level int)
 	add := func(state VersionState, sha string, size int64, at VersionCopy) {
 		i := slices.IndexFunc(list, func(v Version) bool { return v.SHA256 == sha })
 		switch {
-		case sha == "" || sha == c.SHA256() || i >= 0 && (i < kept || list[i].on(at.Node) >= 0):
+		case sha == "" || sha == c.SHA256() || i >= 0 && (i < kept || list[i].indexOn(at.Node) >= 0):
 		case i < 0:
 			list = append(list, Version{State: state, SHA256: sha, SizeBytes: size, Copies: []VersionCopy{at}})
 		case list[i].State == state:
@@ -274,7 +282,7 @@ func versionsOf(p *past, c *placement.Chain, unlisted unlistedCopies, level int)
 		return list
 	}
 	for _, s := range unlisted.of(c.ID) {
-		switch at := s.at(); {
+		switch at := s.versionCopy(); {
 		case s.Verdict == CopyDiscard:
 		case s.Foreign && s.Data != "":
 			name := versionName(s.Data, 0)
@@ -316,7 +324,7 @@ func (v *Version) Order() (latest Order) {
 // DeletedChains calls visit for each chain from first on that does not exist, but whose deletion
 // is recent enough to be undone, in order, until visit returns false.
 func (v *View) DeletedChains(first placement.ChainID, visit func(placement.ChainID, Version) bool) {
-	v.past.byChain.Ascend(first, func(id placement.ChainID, p *past) bool {
+	v.past.byChain.Ascend(first, func(id placement.ChainID, p *chainPast) bool {
 		i := p.lastDeleted()
 		return i < 0 || v.Chain(id) != nil || visit(id, p.versions[i])
 	})
@@ -325,7 +333,7 @@ func (v *View) DeletedChains(first placement.ChainID, visit func(placement.Chain
 // Undecided calls visit for each chain that has versions which do not expire, in order, until
 // visit returns false. searching says that the chain has lost its current content.
 func (v *View) Undecided(visit func(id placement.ChainID, searching bool) bool) {
-	v.past.undecided.Scan(func(id placement.ChainID, _ struct{}) bool { return visit(id, v.past.of(id).search != 0) })
+	v.past.undecided.Scan(func(id placement.ChainID, _ struct{}) bool { return visit(id, v.past.of(id).searchSince != 0) })
 }
 
 // Keeps reports whether node keeps a version of a chain.
@@ -337,15 +345,15 @@ func (v *View) Keeps(node placement.NodeID, chain placement.ChainID) bool {
 // KeptOn returns the chains of which node keeps a version, in order.
 func (v *View) KeptOn(node placement.NodeID) []placement.ChainID { return v.past.chainsOn(node) }
 
-// Expendable calls visit for each kept copy on node that may give way when room is needed,
-// beginning with the chain whose versions expire first, until visit returns false.
+// Expendable calls visit for each kept copy on node that may be deleted to make room, until visit returns
+// false. It begins with the chain whose versions expire first.
 func (v *View) Expendable(node placement.NodeID, visit func(placement.Kept) bool) {
 	if v.ExpendableBytes(node) == 0 {
 		return
 	}
 	v.past.expiries.Scan(func(_ string, id placement.ChainID) bool {
 		for _, x := range v.past.of(id).versions {
-			i, c := x.on(node), v.Chain(id)
+			i, c := x.indexOn(node), v.Chain(id)
 			current := c != nil && c.SHA256() == x.SHA256 // the same bytes may have been written again
 			if i < 0 || !erasure.Allowed(erasure.Facts{Kept: current, Released: x.Expires != placement.Never}) {
 				continue

@@ -286,7 +286,7 @@ func TestS30AdoptsTheNewestOrphan(t *testing.T) {
 	d.wantVersions("2 5:replaced 1:replaced")
 }
 
-// S29: only the built-in store keeps a deleted content, and only from level 6 on, with a grace.
+// S29: only the built-in store keeps a deleted content, and only from feature level 6 on, with a grace.
 func TestS29WhoKeeps(t *testing.T) {
 	for name, c := range map[string]struct {
 		level           int

@@ -135,7 +135,7 @@ func TestChangedSince(t *testing.T) {
 	if since(start) {
 		t.Error("ChangedSince returned true although the first changes were dropped")
 	}
-	cut := r.m.View().changesCut
+	cut := r.m.View().changesSince
 	if since(cut-1) || !since(cut) || len(got) != ChangesMax || r.m.View().changes.len() != ChangesMax {
 		t.Errorf("ring: cut at %d, %d kept", cut, len(got))
 	}
@@ -260,7 +260,7 @@ func TestDecisionPages(t *testing.T) {
 	old := r.m.View().Decided()
 	for i := range HistoryMax {
 		tx := &tx{state: stateOf(r.m), batch: &Batch{}, op: &Op{}}
-		tx.record(&placement.Chain{}, placement.Decision{Move: placement.MoveID(i)}, placement.Accepted)
+		tx.recordDecision(&placement.Chain{}, placement.Decision{Move: placement.MoveID(i)}, placement.Accepted)
 	}
 	r.batch(Batch{})
 	if v := r.m.View(); v.decisions.len() != HistoryMax || v.Decision(old) != nil {

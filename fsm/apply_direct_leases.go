@@ -6,20 +6,23 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// A member that restarts has forgotten for how long it renewed its primary's lease, and under which settings. This
-// file keeps the upper limit in the state (docs/internals/rules.md#r11).
+// With on_silence: continue, the replicas of a database renew their primary's lease directly while the
+// leader does not answer. A replica that restarts forgets how long its last renewal lasts, so it must wait
+// for the longest possible one. This file keeps that limit, Replication.DirectTTL, in the state
+// (docs/internals/rules.md#r11).
 
-// directTTL returns for how long a direct renewal of c may last with the present settings; 0 = there are none.
+// directTTL returns how long a lease from a database's replicas may last with the current settings, or 0 if
+// its replicas renew no leases.
 func (t *tx) directTTL(c *placement.Chain) time.Duration {
 	if !c.Spec.Continues() {
 		return 0
 	}
-	v := t.live()
+	v := t.liveView()
 	return v.LeaseTTL()
 }
 
-// raiseDirectTTL makes the limit of the present token of c fit the settings, and reports whether it has changed.
-// The caller gives the chain a new revision.
+// raiseDirectTTL raises a database's DirectTTL to what the current settings allow, and reports whether it
+// has changed. The caller gives the chain a new revision.
 func (t *tx) raiseDirectTTL(c *placement.Chain) bool {
 	o := t.owners.of(c.ID)
 	ttl := t.directTTL(c)
@@ -39,7 +42,7 @@ func (t *tx) raiseDirectTTLs() {
 		return
 	}
 	var chains []*placement.Chain
-	v := t.live()
+	v := t.liveView()
 	v.Nodes.Ascend("", func(node placement.NodeID, n *placement.Node) bool {
 		if n.HasAdapter() {
 			for _, o := range t.owners.ownedBy(node, n.Incarnation) {
@@ -50,7 +53,7 @@ func (t *tx) raiseDirectTTLs() {
 	})
 	for _, c := range chains {
 		if c != nil && t.raiseDirectTTL(c) {
-			t.ownerChanged(c.ID)
+			t.notifyOwnerChange(c.ID)
 		}
 	}
 }

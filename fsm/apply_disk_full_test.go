@@ -54,7 +54,7 @@ func TestRoomEndsBackoff(t *testing.T) {
 	r.do(r.assign("x", "b"))
 }
 
-// From level 12 on, the field of a report says whether the disk was full, and its text does not.
+// From feature level 12 on, the field of a report says whether the disk was full, and its text does not.
 func TestFullDiskIsTyped(t *testing.T) {
 	for text, full := range map[string]bool{"open /mnt/no-space: permission denied": false, "no room": true} {
 		r := newRigAt(t, NoSpaceLevel, "a", "b")

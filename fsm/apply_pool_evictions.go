@@ -5,13 +5,14 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// EvictChain asks a worker for a chain because the scorer prefers another one, and starts the chain's
-// cooldown. It is of [placement.PoolSettingsLevel] (docs/internals/rules.md#w18).
+// EvictChain asks a worker to give a chain back because the scorer prefers another worker, and starts the
+// chain's cooldown. It needs [placement.PoolSettingsLevel] (docs/internals/rules.md#w18). Evictions from
+// nodes use [Decide] instead.
 type EvictChain struct {
 	Token    placement.Token `cbor:"1,keyasint"` // of the present owner
 	Decision decisionRecord  `cbor:"2,keyasint"`
 	// Arrival says that the chain moves for balance because workers have arrived. It need not wait for its
-	// cooldown, and gets no return ban. Level 13.
+	// cooldown, and gets no return ban. Added in feature level 13.
 	Arrival bool `cbor:"3,keyasint,omitempty"`
 }
 
@@ -27,9 +28,9 @@ func (t *tx) evictChain(b *EvictChain) Result {
 	old, o := t.chain(d.Chain), t.workerOwner(Ownership{d.Chain, b.Token})
 	switch {
 	case t.level < placement.PoolSettingsLevel:
-		return t.tooEarly("eviction")
+		return t.needsUpgrade("eviction")
 	case b.Arrival && t.level < feature.Steady:
-		return t.tooEarly("eviction for an arrival")
+		return t.needsUpgrade("eviction for an arrival")
 	case b.Arrival && d.Cause != placement.CauseBalance:
 		return refuse(placement.Invalid, "cause: %.40q evicts no chain for an arrival", d.Cause)
 	case d.Kind != placement.KindHandOver:
@@ -42,9 +43,9 @@ func (t *tx) evictChain(b *EvictChain) Result {
 	if r := t.checkDecision(old, &d); !r.OK() {
 		return r
 	}
-	v := t.live()
+	v := t.liveView()
 	verdict := v.MayEvict(old, &d)
-	if b.Arrival && verdict.Code == placement.Cooling { // only the ban is checked after the cooldown
+	if b.Arrival && verdict.Code == placement.Cooling { // skip the cooldown, but still check the return ban
 		verdict = v.MayReturn(old, o.Node, v.WorkerAt(d.To).Node())
 	}
 	if verdict.OK() {
@@ -71,10 +72,10 @@ func (t *tx) evictChain(b *EvictChain) Result {
 	if b.Arrival {
 		c.LastRebalance = t.now
 	} else {
-		t.stamp(c, d.Cause, d.From, d.To)
+		t.startCooldown(c, d.Cause, d.From, d.To)
 	}
-	t.timers = max(t.timers, v.CoolingUntil(c)) // the pool's cooldown may be longer than the cluster's
-	t.record(c, d, placement.Accepted)
+	t.timersUntil = max(t.timersUntil, v.CoolingUntil(c)) // the pool's cooldown may be longer than the cluster's
+	t.recordDecision(c, d, placement.Accepted)
 	t.putChain(c)
 	return Result{Chain: c}
 }

@@ -9,7 +9,8 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// SetLosses replaces the [placement.Losses] of a pool (docs/internals/rules.md#w22). Level 13.
+// SetLosses replaces a pool's summary of lost leases, [placement.Losses] (docs/internals/rules.md#w22).
+// Added in feature level 13.
 type SetLosses struct {
 	Pool   placement.PoolID `cbor:"1,keyasint"`
 	Losses *lossesRecord    `cbor:"2,keyasint,omitempty"`
@@ -24,9 +25,9 @@ func NewSetLosses(pool placement.PoolID, losses *placement.Losses) *SetLosses {
 
 func (t *tx) setLosses(b *SetLosses) Result {
 	if t.level < feature.Steady {
-		return t.tooEarly("losses")
+		return t.needsUpgrade("losses")
 	}
-	old, refusal := t.openPool(b.Pool)
+	old, refusal := t.activePool(b.Pool)
 	if old == nil {
 		return refusal
 	}
@@ -56,7 +57,7 @@ func checkLosses(l *placement.Losses) error {
 	return err
 }
 
-// lossesRecord is also part of the snapshot.
+// lossesRecord encodes [placement.Losses] in the log and in snapshots.
 type lossesRecord struct {
 	Lapsing      int            `cbor:"1,keyasint,omitempty"`
 	Lapses       []lapseRecord  `cbor:"2,keyasint,omitempty"`

@@ -2,13 +2,12 @@ package fsm
 
 import "github.com/holdfast-cluster/holdfast/placement"
 
-// A chain without content is written by the user's service, so its copies grow and shrink in
-// place. From level 7 on they count with the size that their nodes last reported
-// (docs/internals/rules.md#s10).
+// A chain without content is written by the user's service, so its copies grow and shrink in place. From
+// feature level 7 on they count with the size that their nodes last reported (docs/internals/rules.md#s10).
 
-// resizes reports whether a ready item of the holder's epoch gives h a new size. A size of 0 does
-// not: a runner that knows no sizes leaves the field out.
-func (t *tx) resizes(c *placement.Chain, h *placement.Holder, item *placement.ReportItem) bool {
+// hasNewSize reports whether a node's report changes the size of a ready copy. A reported size of 0 is
+// ignored, because a runner that knows no sizes leaves the field out.
+func (t *tx) hasNewSize(c *placement.Chain, h *placement.Holder, item *placement.ReportItem) bool {
 	return t.level >= placement.GoalsLevel && isEmpty(c, h) && item.SHA256 == "" &&
 		item.SizeBytes > 0 && item.SizeBytes != h.SizeBytes
 }
@@ -19,16 +18,16 @@ func (t *tx) resize(c *placement.Chain, h *placement.Holder, size int64) {
 	h.SizeBytes = size
 	t.reserveGrowth(c)
 	t.setChain(c)
-	t.changed(Change{Revision: t.nextRevision(), Kind: ChangeSize, ID: string(c.ID)})
+	t.noteChange(Change{Revision: t.nextRevision(), Kind: ChangeSize, ID: string(c.ID)})
 }
 
-// reserveGrowth makes the copies of c that are being made reserve as much as the largest ready one
-// has, if that is more than the spec says.
+// reserveGrowth raises the space that a chain's pulling copies reserve to the size of its largest ready
+// copy, if that exceeds the size in the spec.
 func (t *tx) reserveGrowth(c *placement.Chain) {
 	if c.Content != nil {
 		return
 	}
-	v := t.live()
+	v := t.liveView()
 	size := v.SizeOf(c)
 	if size == c.SizeBytes() {
 		return

@@ -7,12 +7,12 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// RecordCrash says that the lease of a worker has run out although it did not stop. It precedes the
-// [ExpireLease], and is of [placement.PoolSettingsLevel] (docs/internals/rules.md#w17).
+// RecordCrash says that a worker's lease has expired without an orderly stop. It precedes the
+// [ExpireLease], and needs [placement.PoolSettingsLevel] (docs/internals/rules.md#w17).
 type RecordCrash struct {
 	Session placement.Incarnation `cbor:"1,keyasint"`
 	Alone   bool                  `cbor:"2,keyasint,omitempty"` // no other worker fell silent with it
-	Mass    bool                  `cbor:"3,keyasint,omitempty"` // so many did that its name is not to blame
+	Mass    bool                  `cbor:"3,keyasint,omitempty"` // many fell silent, so this worker is not blamed
 }
 
 func (*RecordCrash) kind() opKind { return opRecordCrash }
@@ -30,12 +30,12 @@ func (t *tx) recordCrash(b *RecordCrash) Result {
 	if p.Crashes != nil {
 		crashes = *p.Crashes
 	}
-	if crashes.Last == w.ID || p.Deleted { // the expiry has failed, and is repeated
+	if crashes.Last == w.ID || p.Deleted { // already recorded, or no longer relevant
 		return Result{}
 	}
 	explained := 0
 	if b.Alone && !b.Mass && !p.Policy().NoQuarantine {
-		crashes.Blamed, explained = t.blame(&p, w)
+		crashes.Blamed, explained = t.blameChains(&p, w)
 	}
 	crashes.Count++
 	crashes.Last = w.ID
@@ -52,10 +52,11 @@ func (t *tx) recordCrash(b *RecordCrash) Result {
 	return Result{}
 }
 
-// blame raises the suspicion of the chains that a crashed worker owns, and quarantines those that chance
-// cannot explain. It returns all blamed chains of the pool, and how many of the last crashes they explain.
-func (t *tx) blame(p *placement.Pool, w *placement.Worker) (blamed []placement.ChainID, explained int) {
-	v := t.live()
+// blameChains looks for chains that crash their owners. It raises the suspicion of each chain that the
+// crashed worker owns, and quarantines the chains whose owners have crashed too often for chance. It
+// returns all blamed chains of the pool, and how many of the latest crashes they explain.
+func (t *tx) blameChains(p *placement.Pool, w *placement.Worker) (blamed []placement.ChainID, explained int) {
+	v := t.liveView()
 	for _, c := range v.Blamed(p) {
 		blamed = append(blamed, c.ID)
 		if o := t.owners.of(c.ID); o.Incarnation == w.ID {
@@ -91,7 +92,8 @@ func (t *tx) blame(p *placement.Pool, w *placement.Worker) (blamed []placement.C
 	return blamed, explained
 }
 
-// quarantine keeps a chain from all workers for a while, after it has been in quarantine so often.
+// quarantine withholds a chain from all workers for a while. earlier is the number of the chain's previous
+// quarantines, which determines for how long.
 func (t *tx) quarantine(old *placement.Chain, o *placement.Owner, earlier int, why string) {
 	c := old.Clone()
 	c.Quarantine = &placement.Quarantine{
@@ -101,7 +103,7 @@ func (t *tx) quarantine(old *placement.Chain, o *placement.Owner, earlier int, w
 		c.Quarantine.Since = old.Quarantine.Since
 	}
 	cleared := *o
-	cleared.Suspicion = nil // so that it starts anew when an operator releases it
+	cleared.Suspicion = nil // a chain that an operator releases starts without suspicion
 	t.owners.set(c.ID, &cleared)
 	t.recordOwner(KindQuarantine, c.ID, o.Node, "", placement.Reason{Name: placement.ReasonCrashes, Detail: why})
 	t.putChain(c)

@@ -8,15 +8,15 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// noSpaceFailuresMax limits the backoff from a node that had no space to that after so many failures.
-// Space may come back without a report of it, as when another program deletes its files.
+// noSpaceFailuresMax caps the failure count, and so the backoff, for a target whose disk was full. Space
+// may come back without any report, as when another program deletes its files.
 const noSpaceFailuresMax = 2
 
 // NoSpaceLevel is the feature level from which a report has [placement.ReportItem.NoSpace].
 const NoSpaceLevel = feature.NoSpace
 
-// lackedSpace reports whether a pull failed because the node's disk is full. That is a fault neither of
-// the chain nor of the node, so neither is quarantined. Entries of earlier levels say it only in words.
+// lackedSpace reports whether a pull failed because the node's disk is full. That is a fault neither of the
+// chain nor of the node, so neither is quarantined. Below [NoSpaceLevel], only the error text shows it.
 func (t *tx) lackedSpace(text string, reported bool) bool {
 	if t.level >= NoSpaceLevel {
 		return reported
@@ -25,8 +25,8 @@ func (t *tx) lackedSpace(text string, reported bool) bool {
 	return said && t.level >= placement.ConditionsLevel
 }
 
-// retryIfRoomier ends the backoffs from a node that has got more room.
-func (t *tx) retryIfRoomier(old, n *placement.Node) {
+// retryIfMoreSpace ends all chains' backoffs from a node that has gained free space or capacity.
+func (t *tx) retryIfMoreSpace(old, n *placement.Node) {
 	if t.level < placement.ConditionsLevel || old == nil {
 		return
 	}
@@ -34,7 +34,7 @@ func (t *tx) retryIfRoomier(old, n *placement.Node) {
 		return
 	}
 	var waiting []*placement.Chain
-	t.live().Chains.Ascend("", func(_ placement.ChainID, c *placement.Chain) bool {
+	t.liveView().Chains.Ascend("", func(_ placement.ChainID, c *placement.Chain) bool {
 		if slices.ContainsFunc(c.Backoffs, func(b placement.Backoff) bool { return b.Node == n.ID && b.Until > t.now }) {
 			waiting = append(waiting, c)
 		}

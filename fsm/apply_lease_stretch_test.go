@@ -37,7 +37,7 @@ func TestStretchLeases(t *testing.T) {
 
 // W6: the lost end of a log may have stretched the leases of a large fleet, so a recovery assumes that.
 func TestRecoveryAssumesStretch(t *testing.T) {
-	for workers, want := range map[int]time.Duration{3: 5 * time.Second, stretchLikely: 15 * time.Second} {
+	for workers, want := range map[int]time.Duration{3: 5 * time.Second, stretchWorkersMin: 15 * time.Second} {
 		r := newRig(t)
 		r.do(&PutPool{Pool: "p", Slots: 1})
 		for i := range workers {

@@ -6,19 +6,19 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// CancelMove calls off the open and queued moves of a chain, because an operator wants it.
-// Level 3.
+// CancelMove cancels the open and queued moves of a chain at an operator's request. Added in feature level
+// 3.
 type CancelMove struct {
 	Chain placement.ChainID `cbor:"1,keyasint"`
 }
 
-// RetryChain forgets which targets of a chain failed, and ends its quarantine, so that the
-// scheduler tries again at once. Level 3.
+// RetryChain forgets which targets of a chain failed, and ends its quarantine, so that the scheduler tries
+// again at once. Added in feature level 3.
 type RetryChain struct {
 	Chain placement.ChainID `cbor:"1,keyasint"`
 }
 
-// PinChain keeps balance from moving a chain for a while. Level 3.
+// PinChain keeps the rebalancer from moving a chain for a while. Added in feature level 3.
 type PinChain struct {
 	Chain placement.ChainID `cbor:"1,keyasint"`
 	For   time.Duration     `cbor:"2,keyasint,omitempty"` // 0 = end the pin
@@ -28,23 +28,23 @@ func (*CancelMove) kind() opKind { return opCancelMove }
 func (*RetryChain) kind() opKind { return opRetryChain }
 func (*PinChain) kind() opKind   { return opPinChain }
 
-// cancelMove calls off what can still be called off: a place-first move whose victim is
-// dropping is complete. The targets get no copy of the chain for the minimum backoff, so
-// that the scheduler does not repeat the same move at once.
+// cancelMove cancels a chain's moves, except a place-first move whose victim is already being dropped. The
+// targets get no copy of the chain for the minimum backoff, so that the scheduler does not repeat the same
+// move at once.
 func (t *tx) cancelMove(b *CancelMove) Result {
 	old := t.chain(b.Chain)
 	if old == nil {
 		return unknownChain(b.Chain)
 	}
 	queued := len(t.forced)
-	t.dequeue(func(f placement.Forced) bool { return f.Chain == b.Chain })
+	t.dequeueForced(func(f placement.Forced) bool { return f.Chain == b.Chain })
 	c, ended := old.Clone(), 0
 	for _, m := range old.Moves {
 		open := c.MoveByID(m.ID) // ending a move may end or change another
 		if open == nil || !open.MayCallOff() {
 			continue
 		}
-		t.callOff(c, open, placement.ReasonCancelled, t.op.Reason)
+		t.cancelOpenMove(c, open, placement.ReasonCancelled, t.op.Reason)
 		if c.Holder(m.To) == nil {
 			t.backOff(c, m.To)
 		}

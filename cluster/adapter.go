@@ -15,14 +15,15 @@ import (
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
-// reportTimeout is how long a part of the driver's report may wait for a leader and the commit.
+// reportTimeout is how long each batch of the driver's report may wait for a leader and for its commit.
 const reportTimeout = 10 * time.Second
 
 // specsTimeout is how long a node has to answer with its recorded specs.
 const specsTimeout = 2 * time.Second
 
-// newDriver creates the part that runs the copies of chains with acks, or returns nil without an adapter.
-func newDriver(cfg Config, node drivenNode, record *ownerRecord) *driver.Driver {
+// newDriver creates the driver, which manages this node's copies of databases through the adapter. It
+// returns nil if the node has no adapter.
+func newDriver(cfg Config, node driverHost, record *ownerRecord) *driver.Driver {
 	if cfg.Adapter == nil {
 		return nil
 	}
@@ -32,7 +33,8 @@ func newDriver(cfg Config, node drivenNode, record *ownerRecord) *driver.Driver 
 	})
 }
 
-// RecordedSpecs asks a node for the last specs that it has seen for the copies of its adapter.
+// RecordedSpecs asks a node for the chain specs that it has saved in its data directory, one for each copy
+// that its adapter manages.
 func (n *Node) RecordedSpecs(ctx context.Context, id placement.NodeID) ([]*driver.Record, error) {
 	node := n.View().Node(id)
 	switch {
@@ -65,36 +67,37 @@ func (d *disks) answerSpecs(context.Context, transport.Identity, struct{}) (reco
 	return records, err
 }
 
-// drivenNode implements [driver.Node] and [driver.Peers]. The latter needs no leader.
-type drivenNode struct {
+// driverHost gives the driver access to this node ([driver.Node]) and to other nodes ([driver.Peers]).
+// Calls to other nodes work without a leader.
+type driverHost struct {
 	core
 	ownership
-	caller    *transport.Caller
-	disks     *disks
-	copies    *copies.Service
-	standings *standings.Sender
-	volume    *adapterVolume
+	caller         *transport.Caller
+	disks          *disks
+	copies         *copies.Service
+	replicaReports *standings.Sender
+	volume         *adapterVolume
 }
 
-func (d drivenNode) State() (*fsm.View, placement.Incarnation) {
+func (d driverHost) State() (*fsm.View, placement.Incarnation) {
 	return d.consensus.View(), d.member.Incarnation()
 }
 
-func (d drivenNode) Tell(chain placement.ChainID, s *placement.Standing) {
-	d.standings.Tell(chain, s)
-	d.volume.note(chain, s)
+func (d driverHost) Tell(chain placement.ChainID, s *placement.Standing) {
+	d.replicaReports.Tell(chain, s)
+	d.volume.recordStatus(chain, s)
 	if s != nil && s.Vitals.SizeBytes != nil {
 		d.copies.ReportSize(chain, int64(*s.Vitals.SizeBytes))
 	}
 }
 
-func (d drivenNode) Report(ctx context.Context, r placement.Report) (fsm.Result, error) {
+func (d driverHost) Report(ctx context.Context, r placement.Report) (fsm.Result, error) {
 	return d.copies.Relay(ctx, r, reportTimeout)
 }
 
-func (d drivenNode) CheckDisk(ctx context.Context) error { return d.disks.write(ctx) }
+func (d driverHost) CheckDisk(ctx context.Context) error { return d.disks.checkWrite(ctx) }
 
-func (d drivenNode) Renew(ctx context.Context, id placement.NodeID, r driver.RenewRequest) (driver.RenewAnswer, error) {
+func (d driverHost) Renew(ctx context.Context, id placement.NodeID, r driver.RenewRequest) (driver.RenewAnswer, error) {
 	node := d.consensus.View().Node(id)
 	if node == nil {
 		return driver.RenewAnswer{}, fmt.Errorf("node %s is not a member", id)

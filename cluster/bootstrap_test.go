@@ -39,7 +39,7 @@ func TestBootstrap(t *testing.T) {
 	}
 }
 
-// Servers that rotate their addresses at any moment of the founding must still form one cluster.
+// Servers that rotate their addresses at any moment of the bootstrap must still form one cluster.
 func TestBootstrapWithRotatedAddresses(t *testing.T) {
 	sweep.ChangesAddresses(t)
 	for _, members := range []int{0, 1, 2} {

@@ -16,16 +16,16 @@ import (
 )
 
 const (
-	catchUpsMax     = 8                // followers in a probe, which must stay small on a slow link
-	catchUpsFor     = 10 * time.Second // how long a node believes the last probe
+	catchUpsMax     = 8                // lagging followers listed in one probe, which must stay small
+	catchUpsTTL     = 10 * time.Second // how long a follower uses the list from the last probe
 	catchUpLogEvery = 30 * time.Second
 )
 
 // CatchUp is the progress of a follower that is behind the leader.
 type CatchUp = rpc.CatchUp
 
-// toldCatchUps is what the leader's last probe said about such followers.
-type toldCatchUps struct {
+// reportedCatchUps is the list of lagging followers from the leader's last probe of this node.
+type reportedCatchUps struct {
 	list *[]CatchUp // nil = none
 	at   time.Time
 }
@@ -35,12 +35,12 @@ type catchUps struct {
 	core
 	leader *leader.Loop
 
-	told    atomic.Pointer[toldCatchUps]
-	lagging atomic.Pointer[[]CatchUp] // according to this leader's probes
+	reported atomic.Pointer[reportedCatchUps]
+	lagging  atomic.Pointer[[]CatchUp] // according to this leader's probes
 }
 
-// CatchingUp returns the followers that are behind the leader and getting what they lack. A node that
-// does not lead knows up to eight of them from the leader's last probe, and its own snapshot.
+// CatchingUp returns the followers that are behind the leader, with their progress. A follower knows up to
+// eight of them from the leader's last probe, and adds the progress of a snapshot that it is receiving.
 func (n *Node) CatchingUp() []CatchUp { return n.catchUps.list() }
 
 func (t *catchUps) list() []CatchUp {
@@ -48,8 +48,8 @@ func (t *catchUps) list() []CatchUp {
 		return t.followersBehind()
 	}
 	var all []CatchUp
-	if told := t.told.Load(); told != nil && told.list != nil && time.Since(told.at) < catchUpsFor {
-		all = slices.Clone(*told.list)
+	if reported := t.reported.Load(); reported != nil && reported.list != nil && time.Since(reported.at) < catchUpsTTL {
+		all = slices.Clone(*reported.list)
 	}
 	own, ok := t.consensus.Receiving()
 	if !ok {
@@ -64,8 +64,9 @@ func (t *catchUps) list() []CatchUp {
 	return all
 }
 
-// followersBehind returns the followers that are behind this leader. Replication notices one only when a
-// request ends, and a single request with large entries can take minutes. The probes cover that time.
+// followersBehind returns the followers that are behind this leader. Replication notices a lagging
+// follower only when a request ends, and a single request with large entries can take minutes. The probes
+// cover that time.
 func (t *catchUps) followersBehind() []CatchUp {
 	all := t.consensus.CatchingUp()
 	lagging := cmp.Or(t.lagging.Load(), new([]CatchUp))
@@ -92,9 +93,9 @@ func (t *catchUps) leaderLacksSnapshot() bool {
 	return slices.ContainsFunc(t.list(), func(c CatchUp) bool { return t.isOwn(c) && c.NoSnapshot })
 }
 
-// toTell returns the followers that a probe of an instance lists, or nil. It is among them if it
-// is behind.
-func (t *catchUps) toTell(instance string) *[]CatchUp {
+// listForProbe returns the lagging followers to list in a probe of the given instance, or nil. If the list
+// must be truncated, the probed instance stays in it.
+func (t *catchUps) listForProbe(instance string) *[]CatchUp {
 	all := t.followersBehind()
 	if len(all) == 0 {
 		return nil
@@ -105,7 +106,7 @@ func (t *catchUps) toTell(instance string) *[]CatchUp {
 	return new(all[:min(len(all), catchUpsMax)])
 }
 
-// ownProgress returns the clauses that continue [Status.Behind], or "".
+// ownProgress describes this node's progress as text to append to [Status.Behind], or returns "".
 func (t *catchUps) ownProgress() string {
 	all := t.list()
 	i := slices.IndexFunc(all, t.isOwn)
@@ -125,7 +126,8 @@ func (t *catchUps) ownProgress() string {
 	return text
 }
 
-// logCatchUps logs the progress on the leader and on the follower itself, until ctx ends.
+// logCatchUps periodically logs the progress of lagging followers until ctx ends. The leader logs all of
+// them, and a follower only itself.
 func (t *catchUps) logCatchUps(ctx context.Context) error {
 	for wait.Sleep(ctx, catchUpLogEvery) {
 		for _, c := range t.list() {

@@ -20,19 +20,20 @@ import (
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
-// Times of the certificate's watch.
+// Intervals of the certificate check.
 const (
 	certificateEvery = time.Second
-	greetEvery       = 3 * time.Second // for followers, while a certificate is in doubt
-	// retireBefore is how long before the end of its certificate a node hands over leadership and
-	// chains. It covers the time that a service needs to yield, and clocks that differ.
+	handshakeEvery   = 3 * time.Second // between a follower's test handshakes with the voters
+	// retireBefore is how long before its certificate expires a node hands over leadership and owned chains.
+	// It allows for the time that a service needs to yield, and for clock skew.
 	retireBefore = time.Minute
 )
 
-// CertificateState describes the certificate of the node port, together with those on which it depends.
+// CertificateState describes the certificate of the node port, together with the CA certificates that it
+// depends on.
 type CertificateState struct {
-	Until   time.Time // when the first of them expires; zero = there is none
-	Invalid error     // why other nodes must refuse it now, or nil
+	Until   time.Time // the earliest expiry of these certificates; zero = no certificate
+	Invalid error     // why other nodes must refuse the certificate now, or nil
 	Warning string    // anything else that an operator should know about the node's certificates
 }
 
@@ -59,7 +60,7 @@ func (w *certificateWatch) check() error {
 // only when a stream is opened, so old streams would keep a leader in office that nobody can call.
 func (w *certificateWatch) watchCertificate(ctx context.Context) error {
 	var rejections uint64
-	var greeted time.Time
+	var dialedAt time.Time
 	var voters []handshake
 	for last := w.state(); ; {
 		own, now := w.state(), w.port.Rejections()
@@ -68,11 +69,11 @@ func (w *certificateWatch) watchCertificate(ctx context.Context) error {
 		switch {
 		case now == rejections && !ending && own.Invalid == nil && w.check() == nil:
 			voters = nil
-		case changed || voters == nil || w.consensus.IsLeader() || time.Since(greeted) >= greetEvery:
-			rejections, greeted, voters = now, time.Now(), w.greetVoters(ctx)
+		case changed || voters == nil || w.consensus.IsLeader() || time.Since(dialedAt) >= handshakeEvery:
+			rejections, dialedAt, voters = now, time.Now(), w.dialVoters(ctx)
 		}
 		last = own
-		w.judgeCertificate(ctx, own, voters)
+		w.actOnCertificate(ctx, own, voters)
 		pause := time.Until(beat.Next(ctx, certificateEvery))
 		if own.Invalid == nil && !own.Until.IsZero() {
 			pause = min(pause, max(time.Until(own.Until), 0)+time.Millisecond)
@@ -83,8 +84,9 @@ func (w *certificateWatch) watchCertificate(ctx context.Context) error {
 	}
 }
 
-// judgeCertificate acts on the state of the certificate. voters is nil if there was no reason to ask them.
-func (w *certificateWatch) judgeCertificate(ctx context.Context, own CertificateState, voters []handshake) {
+// actOnCertificate reports the certificate's condition, and takes the node out of service or back into it.
+// voters holds the results of the test handshakes, or is nil if none were needed.
+func (w *certificateWatch) actOnCertificate(ctx context.Context, own CertificateState, voters []handshake) {
 	unusable, why := whyUnusable(own, voters), own.Warning
 	if unusable != nil {
 		why = unusable.Error()
@@ -97,7 +99,7 @@ func (w *certificateWatch) judgeCertificate(ctx context.Context, own Certificate
 		}
 		w.unusable.Store(&unusable)
 		if was == nil {
-			w.handOverTo(ctx, voters, func(h handshake) bool { return !h.untimely() })
+			w.handOverTo(ctx, voters, func(h handshake) bool { return !h.isOutsideValidity() })
 			w.port.CloseAllStreams()
 		}
 		return
@@ -105,7 +107,7 @@ func (w *certificateWatch) judgeCertificate(ctx context.Context, own Certificate
 		w.log.Info("the certificate is accepted again")
 		w.unusable.Store(nil)
 	}
-	// If the certificates of all voters end together, no other node is a better place for anything.
+	// A hand-over only helps if some voter's certificate expires clearly later than this node's.
 	outlives := func(h handshake) bool { return h.until.Sub(own.Until) > retireBefore }
 	retiring := time.Until(own.Until) < retireBefore && slices.ContainsFunc(voters, outlives)
 	if was := w.retiring.Swap(retiring); retiring && !was {
@@ -122,10 +124,10 @@ func whyUnusable(own CertificateState, voters []handshake) error {
 	var rejected, untimely []string
 	var cause error
 	for _, h := range voters {
-		if h.rejected() {
+		if h.isRejected() {
 			rejected, cause = append(rejected, h.name()), h.err
 		}
-		if h.untimely() {
+		if h.isOutsideValidity() {
 			untimely = append(untimely, h.name())
 		}
 	}
@@ -145,14 +147,14 @@ func whyUnusable(own CertificateState, voters []handshake) error {
 // an error.
 type handshake struct {
 	consensus.Server
-	until time.Time // when its certificate expires
+	until time.Time // when the voter's certificate expires
 	err   error
 }
 
-func (h handshake) rejected() bool { return transport.CertificateRejected(h.err) }
+func (h handshake) isRejected() bool { return transport.CertificateRejected(h.err) }
 
-// untimely reports whether the voter's own certificate is not valid now.
-func (h handshake) untimely() bool {
+// isOutsideValidity reports whether the voter's own certificate is not valid now.
+func (h handshake) isOutsideValidity() bool {
 	_, untimely := secure.Untimely(h.err)
 	return untimely
 }
@@ -164,8 +166,8 @@ func (h handshake) name() string {
 	return string(h.Node)
 }
 
-// greetVoters opens a new stream to each voter. It returns the results, ordered by name.
-func (w *certificateWatch) greetVoters(ctx context.Context) []handshake {
+// dialVoters opens a new stream to each voter. It returns the results, ordered by name.
+func (w *certificateWatch) dialVoters(ctx context.Context) []handshake {
 	ctx, cancel := context.WithTimeout(ctx, certificateEvery)
 	defer cancel()
 	var voters []handshake
@@ -178,15 +180,15 @@ func (w *certificateWatch) greetVoters(ctx context.Context) []handshake {
 	var all sync.WaitGroup
 	for i := range voters {
 		if h := &voters[i]; h.Instance != w.member.Instance() {
-			all.Go(func() { h.until, h.err = w.greet(ctx, h.Instance) })
+			all.Go(func() { h.until, h.err = w.dialVoter(ctx, h.Instance) })
 		}
 	}
 	all.Wait()
 	return voters
 }
 
-// greet opens a stream to an instance, and returns when its certificate expires, if it has one.
-func (w *certificateWatch) greet(ctx context.Context, instance string) (until time.Time, err error) {
+// dialVoter opens a stream to an instance, and returns when the peer's certificate expires, if it has one.
+func (w *certificateWatch) dialVoter(ctx context.Context, instance string) (until time.Time, err error) {
 	conn, err := w.port.DialTarget(ctx, transport.KindRPC, w.consensus.Target(instance))
 	if err != nil {
 		return until, err

@@ -9,7 +9,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// ownConditions is what a node has found wrong with itself.
+// ownConditions holds the node conditions that this node has detected on itself.
 type ownConditions struct {
 	leader *leader.Loop
 
@@ -17,9 +17,9 @@ type ownConditions struct {
 	why map[placement.ConditionKind]string
 }
 
-// ReportCondition sets what this node has found wrong with itself: [placement.ConditionCertificate] or
-// [placement.ConditionName]. An empty cause ends the condition. The leader commits it after its next
-// probe, and again whenever the text changes, so the text must not contain a time that counts down.
+// ReportCondition sets a condition that this node has detected on itself: [placement.ConditionCertificate]
+// or [placement.ConditionName]. An empty reason clears the condition. The leader commits the condition
+// after its next probe, and again whenever the reason changes, so the reason must not contain a countdown.
 func (n *Node) ReportCondition(kind placement.ConditionKind, why string) {
 	n.conditions.report(kind, why)
 }
@@ -35,7 +35,7 @@ func (c *ownConditions) report(kind placement.ConditionKind, why string) {
 	}
 }
 
-// OwnConditions returns what this node has found wrong with itself, by kind and without times. It also
+// OwnConditions returns the conditions that this node has detected on itself, without timestamps. It also
 // works without a leader.
 func (n *Node) OwnConditions() []placement.Condition { return n.conditions.list() }
 

@@ -21,8 +21,9 @@ import (
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
-// Profile chooses the heartbeat that a node requests. All voters use the longest fixed one, or
-// what the fastest majority measures if that is longer (docs/internals/rules.md#s17).
+// Profile chooses the raft heartbeat timeout that a node requests. All voters use the same timeout: the
+// longest that any voter's profile fixes or, if that is longer, the one that the fastest majority needs
+// according to its measurements (docs/internals/rules.md#s17).
 type Profile string
 
 // Profiles. Auto derives the heartbeat from measured disk, network and processor delays.
@@ -79,11 +80,11 @@ type Config struct {
 	// The node retries them until one answers. At least one is required if
 	// BootstrapExpect is not 1, unless the data directory already belongs to a member.
 	Join []string
-	// NonVoter means that the node never gets a vote. It cannot bootstrap a cluster. If it has a vote,
-	// it hands it to a standby as soon as there is one.
+	// NonVoter means that the node never gets a vote. It cannot bootstrap a cluster. A voter that restarts
+	// with this setting hands its vote to a standby as soon as there is one.
 	NonVoter bool
-	// FeatureLevelMax keeps the cluster at or below this feature level, so that its servers can go back
-	// to a build of that level. One node with it is enough, even while it is down. If the cluster is
+	// FeatureLevelMax keeps the cluster at or below this feature level, so that its servers can go back to a
+	// build of that level. Setting it on one node is enough, even while that node is down. If the cluster is
 	// at a higher level already, Run fails. 0 = no limit.
 	FeatureLevelMax int
 
@@ -95,8 +96,9 @@ type Config struct {
 	Advertise string
 	// Wrap adds TLS to the connections of the node port. Default: none.
 	Wrap transport.Wrap
-	// Certificate returns the state of the certificate that Wrap uses. It is called once a second and
-	// must not block. With it, a node hands over before its certificate expires. Default: none.
+	// Certificate returns the state of the certificate that Wrap uses. It is called once a second and must not
+	// block. If it is set, the node hands over leadership and owned chains before its certificate expires.
+	// Default: none.
 	Certificate func() CertificateState
 	// GossipKeys encrypts gossip; all nodes need the same keys. Default: not encrypted.
 	GossipKeys *gossip.Keys
@@ -138,7 +140,7 @@ type Config struct {
 	// It is called once a second and must not block. The values are smoothed and
 	// gossiped. Default: nothing known.
 	Telemetry func() placement.Sample
-	// Registry holds the scorer. Default: the production scorer.
+	// Registry holds the scorer. Default: the built-in scorer.
 	Registry *scheduler.Registry
 
 	// HistoryBytes limits the files in which this node keeps the history of the cluster.
@@ -160,27 +162,27 @@ type Config struct {
 	// After a restart, the entries after the last snapshot are applied again; entries
 	// that a snapshot replaces are never passed. For audits and tests.
 	OnApply func(index, term uint64, data []byte)
-	// Elapsed is a monotonic clock from which a leader derives cluster time. Wall is the
-	// clock that timestamps decisions for people. Default: the machine's clocks. Tests
-	// set them wrong; timers do not use them.
+	// Elapsed is a monotonic clock from which a leader derives cluster time. Wall is the clock that timestamps
+	// decisions for people. Default: the machine's clocks. Tests replace them with faulty clocks; timers do
+	// not use them.
 	Elapsed func() time.Duration
 	Wall    func() time.Time
 
-	// Adapter drives software that replicates itself. It takes the place of Runner and Own, and
-	// OwnProgram and OwnDown are then about it. Capabilities must have holdfast.adapter=yes and owner=yes.
+	// Adapter drives software that replicates itself. It takes the place of Runner and Own, and OwnProgram and
+	// OwnDown then refer to the adapter. Capabilities must have holdfast.adapter=yes and owner=yes.
 	Adapter holder.Adapter
 	// Own runs the node's service for the chains that it owns. nil = it owns none.
 	Own holder.Own
 	// ServiceCheck is the health check that other nodes make at Service: "tcp", or the path of an
 	// HTTP request. "" = none.
 	ServiceCheck string
-	// OwnProgram means that Own only tells another program what it owns, which may outlive
-	// this process. Its supervisor uses [datadir.LockProgram].
+	// OwnProgram means that the service is a separate program, and Own only tells it which chains it owns. The
+	// program may outlive this process, so its supervisor must hold [datadir.LockProgram].
 	OwnProgram bool
-	// OwnDown reports whether that program is not running. Then other nodes are preferred as owners.
+	// OwnDown reports whether the program of OwnProgram is not running. Then other nodes are preferred as owners.
 	OwnDown func() bool
-	// Awake is a monotonic clock that also runs while the machine sleeps. Default: the
-	// machine's, [AwakeClock]. Tests set it wrong.
+	// Awake is a monotonic clock that also runs while the machine sleeps. Default: the machine's,
+	// [AwakeClock]. Tests replace it with a faulty clock.
 	Awake func() time.Duration
 	// Boot identifies the present boot of the machine. "" = unknown: after a crash, the
 	// chains of this node are free only when its lease has expired. Default: the machine's.
@@ -189,8 +191,8 @@ type Config struct {
 	noFallback bool // for tests: new nodes find each other only by gossip
 }
 
-// productionScorer returns a registry with the default scorer.
-func productionScorer() *scheduler.Registry {
+// builtInScorer returns a registry with the built-in scorer.
+func builtInScorer() *scheduler.Registry {
 	r := new(scheduler.Registry)
 	r.Install(scorer.New())
 	return r
@@ -209,7 +211,7 @@ func (c Config) withDefaults() Config {
 		c.Telemetry = telemetry.Unknown
 	}
 	if c.Registry == nil {
-		c.Registry = productionScorer()
+		c.Registry = builtInScorer()
 	}
 	if c.Logger == nil {
 		c.Logger = hclog.NewNullLogger()
@@ -309,7 +311,7 @@ func (c Config) validateMachine() error {
 		}
 	}
 	for _, f := range []struct{ name, value string }{{"zone", c.Zone}, {"rack", c.Rack}} {
-		if f.value != "" && !domainForm.MatchString(f.value) || len(f.value) > limits.HostNameBytes {
+		if f.value != "" && !failureDomainPattern.MatchString(f.value) || len(f.value) > limits.HostNameBytes {
 			return fmt.Errorf("%s: %q is not a valid name: use 1 to %d characters out of A-Z a-z 0-9 . _ -, starting with a letter or digit",
 				f.name, f.value, limits.HostNameBytes)
 		}
@@ -317,8 +319,8 @@ func (c Config) validateMachine() error {
 	return nil
 }
 
-// domainForm is the form of a zone or a rack, which may be the name of a host.
-var domainForm = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]*$`)
+// failureDomainPattern matches valid names of zones and racks. Host names are valid too.
+var failureDomainPattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]*$`)
 
 // historyBytesMin is the least useful size of the history.
 const historyBytesMin = 1 << 20

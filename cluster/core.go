@@ -23,7 +23,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
-// core has the parts that make a process a member of a cluster. Most other parts need them all.
+// core bundles the parts that most other parts need: the node port, raft and the membership.
 type core struct {
 	id        placement.NodeID
 	log       hclog.Logger
@@ -33,39 +33,40 @@ type core struct {
 }
 
 func newPort(
-	cfg Config, names *hostnames.Network, gate gatekeeper, member newcomer, addresses addressBook,
+	cfg Config, names *hostnames.Network, gate gatekeeper, member joinState, addresses addressBook,
 ) (*transport.Mux, error) {
 	return transport.New(transport.Config{
 		Network: cfg.Network, Listen: cfg.Listen, Advertise: cfg.Advertise, Wrap: cfg.Wrap,
 		Identity: gate.Identity, Admit: gate.Admit, Vet: gate.Vet,
 		OnAcceptError: gate.LogRefused, OnDialRefused: gate.RefusedBy,
 		OnDialFailed: addresses.Missed, OnPeer: addresses.Heard, OnStream: names.Met,
-		// The leader admits a process only when no other server has its address.
+		// Once this process has an incarnation, the address is its own: the leader admits a process only when no
+		// other server has that address.
 		Contested: func() bool { return member.Incarnation() == 0 && addresses.AddressContested() },
 	})
 }
 
 func newConsensus(
-	cfg Config, port *transport.Mux, disks *disks, past *history.Store,
-	member newcomer, peers gossiper, lead termLeader, digests applyObserver,
+	cfg Config, port *transport.Mux, disks *disks, historyStore *history.Store,
+	member joinState, peers gossiper, lead leaderLoop, digests applyObserver,
 ) *consensus.Runtime {
 	fixed, _ := cfg.Profile.heartbeat()
-	repeated := new(throttle) // not the node's, which the messages about hundreds of dead peers would fill
+	logThrottle := new(throttle) // a separate throttle: hundreds of dead peers would fill the node's shared one
 	return consensus.New(consensus.Config{
 		Node: cfg.Node, HTTP: cfg.HTTP, Port: port, Lead: lead.Lead,
 		Gossip:    func() map[string]string { return liveAddresses(peers.Members()) },
 		Heartbeat: tuning.Report{Heartbeat: fixed, Why: "its profile is " + string(cfg.Profile)},
-		Snapshots: cfg.Snapshots, Gate: cfg.Gate, CheckDisk: disks.write, CheckTime: disks.dataTimes.least,
+		Snapshots: cfg.Snapshots, Gate: cfg.Gate, CheckDisk: disks.checkWrite, CheckTime: disks.dataTimes.least,
 		OnApply: func(index, term uint64, data []byte) {
 			digests.BeforeApply()
 			if cfg.OnApply != nil {
 				cfg.OnApply(index, term, data)
 			}
 		},
-		OnEntry: past.Add, SyncEntries: past.Sync,
+		OnEntry: historyStore.Add, SyncEntries: historyStore.Sync,
 		Elapsed: cfg.Elapsed, Wall: cfg.Wall, Metrics: cfg.Metrics, Logger: cfg.Logger,
 		RaftLogger: func(name string) hclog.Logger {
-			return raftLogger{cfg.Logger.Named(name), repeated.allows, member.Forming}
+			return raftLogger{cfg.Logger.Named(name), logThrottle.allows, member.Forming}
 		},
 	})
 }
@@ -82,8 +83,8 @@ func liveAddresses(members []gossip.Member) map[string]string {
 }
 
 func newMember(
-	cfg Config, port *transport.Mux, raft *consensus.Runtime, record *ownerRecord, repeated *throttle,
-	peers gossiper, lead termLeader,
+	cfg Config, port *transport.Mux, raft *consensus.Runtime, record *ownerRecord, logThrottle *throttle,
+	peers gossiper, lead leaderLoop,
 ) *membership.Member {
 	announce := fsm.NewAnnounce(&placement.Node{
 		ID: cfg.Node, Role: placement.RoleServer, Zone: cfg.Zone, Rack: cfg.Rack, NonVoter: cfg.NonVoter,
@@ -98,7 +99,7 @@ func newMember(
 		Network: cfg.Network, Port: port, Consensus: raft, Gossiped: peers.Members,
 		Ended: record.predecessor, Admitted: record.storeOwner,
 		Supersede: lead.Supersede, RaiseLevel: lead.RaiseLevel,
-		Elapsed: cfg.Elapsed, LogNow: repeated.allows, Logger: cfg.Logger,
+		Elapsed: cfg.Elapsed, LogNow: logThrottle.allows, Logger: cfg.Logger,
 	})
 }
 
@@ -106,8 +107,8 @@ func newMember(
 func newGossip(
 	cfg Config, c core, names *hostnames.Network, nodes directory, carrier gossiper,
 ) (*gossip.Gossip, *telemetry.Store, error) {
-	facts, err := telemetry.New(telemetry.Config{
-		Node: c.id, Read: cfg.Telemetry, Monotonic: cfg.Elapsed, OnReading: showReadings(cfg.Metrics),
+	telemetryStore, err := telemetry.New(telemetry.Config{
+		Node: c.id, Read: cfg.Telemetry, Monotonic: cfg.Elapsed, OnReading: newTelemetryGauges(cfg.Metrics),
 		Incarnation: c.member.Incarnation, Broadcast: carrier.Broadcast,
 	})
 	if err != nil {
@@ -115,21 +116,21 @@ func newGossip(
 	}
 	g, err := gossip.New(gossip.Config{
 		NodeID: string(c.id), Cluster: cfg.Cluster, Mux: c.port, Network: cfg.Network,
-		Seeds: cfg.Join, Known: nodes.knownAddresses, Own: names.Own, Piggyback: facts,
+		Seeds: cfg.Join, Known: nodes.knownAddresses, Own: names.Own, Piggyback: telemetryStore,
 		Keys: cfg.GossipKeys, Timing: cfg.Profile.gossip(), Logger: c.log.Named("gossip"),
 	})
-	return g, facts, err
+	return g, telemetryStore, err
 }
 
 func newLeader(
-	cfg Config, c core, g *gossip.Gossip, facts *telemetry.Store, services serviceChecker,
-	probes probeSender, echoes echoSender,
+	cfg Config, c core, g *gossip.Gossip, telemetryStore *telemetry.Store, services serviceChecker,
+	probes probeSender, linkProbes linkProbeSender,
 ) *leader.Loop {
 	return leader.New(leader.Config{
 		Node: c.id, Consensus: c.consensus, Lag: c.consensus.Lag, Gossip: g, Ping: g.Ping,
-		Founders: cfg.BootstrapExpect, Facts: facts.Facts, Registry: cfg.Registry,
-		Probe: probes.probe, Echo: echoes.echo, CheckService: services.checkService,
-		Genesis: func(ctx context.Context) fsm.Op { return genesis(ctx, cfg, c.member) },
+		Founders: cfg.BootstrapExpect, Facts: telemetryStore.Facts, Registry: cfg.Registry,
+		Probe: probes.probe, Echo: linkProbes.probeLink, CheckService: services.checkService,
+		Genesis: func(ctx context.Context) fsm.Op { return initialOp(ctx, cfg, c.member) },
 		Contact: func(ctx context.Context, instance string, r rpc.ContactRequest) (rpc.ContactAnswer, error) {
 			return rpc.CallTarget[rpc.ContactAnswer](ctx, c.port, c.consensus.Target(instance), rpc.MethodContact, r)
 		},
@@ -137,8 +138,8 @@ func newLeader(
 	})
 }
 
-// genesis returns the first operation of a new cluster, once the cluster id is on disk.
-func genesis(ctx context.Context, cfg Config, member *membership.Member) fsm.Op {
+// initialOp returns the operation of a new cluster's first entry. It waits until the cluster id is on disk.
+func initialOp(ctx context.Context, cfg Config, member *membership.Member) fsm.Op {
 	select {
 	case <-member.Joined():
 	case <-ctx.Done():
@@ -157,7 +158,7 @@ func newHolder(cfg Config, tasks *copies.Service, disks *disks) (*holder.Loop, e
 		return nil, nil
 	}
 	return holder.New(holder.Config{
-		Runner: cfg.Runner, State: tasks, Reports: tasks, Space: cfg.Space, CheckDisk: disks.checkWork,
+		Runner: cfg.Runner, State: tasks, Reports: tasks, Space: cfg.Space, CheckDisk: disks.checkAllVolumes,
 		MaxPulls: cfg.MaxPulls, Logger: cfg.Logger.Named("holder"),
 	})
 }

@@ -11,22 +11,26 @@ import (
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
-// laterParts has a stand-in for each part that an earlier part must call. The earlier part gets a
-// pointer to the stand-in as a small interface, and assemble fills all of them once the last part
-// exists. No part makes a call while it is being made, so none finds a stand-in empty.
+// laterParts breaks the dependency cycles between the parts of a node. For example, raft needs the node
+// port, and the node port tells raft the addresses of peers.
+//
+// Each field is a placeholder for a part that is created after one of its users. The user gets a pointer
+// to the placeholder, as a small interface, and assemble fills in all placeholders once the last part
+// exists. Constructors never call these interfaces, so no call reaches an empty placeholder.
 type laterParts struct {
 	gatekeeper struct{ gatekeeper }
-	member     struct{ newcomer }
+	member     struct{ joinState }
 	addresses  struct{ addressBook }
 	gossip     struct{ gossiper }
-	leader     struct{ termLeader }
+	leader     struct{ leaderLoop }
 	digests    struct{ applyObserver }
 	probes     struct{ probeSender }
-	echoes     struct{ echoSender }
+	linkProbes struct{ linkProbeSender }
 	keeper     struct{ ownership }
 }
 
-// gatekeeper is the membership as the port sees it. It calls through the port, and decides who else may.
+// gatekeeper is what the node port needs from [membership.Member]: this node's identity, and the decision
+// which peers may connect.
 type gatekeeper interface {
 	Identity() transport.Identity
 	Admit(transport.Kind, transport.Identity) *transport.Refused
@@ -35,46 +39,50 @@ type gatekeeper interface {
 	RefusedBy(*transport.Refused)
 }
 
-// newcomer is the membership as the port and raft's log see it. Both are careful until the node has joined.
-type newcomer interface {
+// joinState tells the node port and raft's logger whether this node is still joining. [membership.Member]
+// implements it.
+type joinState interface {
 	Incarnation() placement.Incarnation
 	Forming() bool
 }
 
-// addressBook is the consensus as the port sees it. It learns addresses from handshakes and failed dials.
+// addressBook learns the addresses of peers from the node port's handshakes and failed dials.
+// [consensus.Runtime] implements it.
 type addressBook interface {
 	Heard(peer transport.Identity, address string)
 	Missed(transport.Target)
 	AddressContested() bool
 }
 
-// gossiper is the gossip as consensus, membership and telemetry see it. Its own peers come from the state.
+// gossiper is what consensus, membership and telemetry need from [gossip.Gossip].
 type gossiper interface {
 	Members() []gossip.Member
 	Broadcast(about string, message func() []byte)
 }
 
-// termLeader is the leader's loop as consensus and membership see it. It proposes through the former.
-type termLeader interface {
+// leaderLoop is what consensus and membership need from [leader.Loop].
+type leaderLoop interface {
 	Lead(context.Context, *consensus.Term)
 	Supersede(placement.NodeID) (decided func(bool))
 	RaiseLevel(ctx context.Context, locked *consensus.Term)
 }
 
-// applyObserver is the comparison of states as the consensus sees it. It keeps views between entries.
+// applyObserver is notified before each log entry is applied. [digest.Comparer] implements it, to retain
+// the view that the servers are about to compare.
 type applyObserver interface{ BeforeApply() }
 
-// probeSender is the prober as the leader's loop sees it. Probes carry that loop's clock.
+// probeSender sends health probes for the leader's loop. [prober] implements it.
 type probeSender interface {
 	probe(context.Context, *placement.Node) (index uint64, err error)
 }
 
-// echoSender is the echoer as the leader's loop sees it. Echoes bring that loop the faults of links.
-type echoSender interface {
-	echo(ctx context.Context, instance string, request rpc.EchoRequest) (rpc.EchoAnswer, error)
+// linkProbeSender sends link probes for the leader's loop. [linkProber] implements it.
+type linkProbeSender interface {
+	probeLink(ctx context.Context, instance string, request rpc.EchoRequest) (rpc.EchoAnswer, error)
 }
 
-// ownership is the keeper as the driver sees it. The keeper runs the driver as the node's service.
+// ownership lets the driver read and extend the time for which this node owns a chain. The keeper of
+// package internal/keeper implements it.
 type ownership interface {
 	Promise(chain placement.ChainID, token placement.Token, limit time.Duration) time.Duration
 	Extend(chain placement.ChainID, token placement.Token, until time.Duration)

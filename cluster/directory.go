@@ -24,9 +24,9 @@ func (d directory) instanceOf(id, address string) string {
 	return ""
 }
 
-// knownAddresses returns the node addresses of all members in the state and in the raft
-// configuration. The latter is needed after a restart: the state stays empty until a
-// leader announces the commit index.
+// knownAddresses returns the node addresses of all members in the state and in the raft configuration. The
+// configuration is needed after a restart: the state stays empty until a leader announces the commit
+// index.
 func (d directory) knownAddresses() []string {
 	var all []string
 	for _, s := range d.consensus.Servers() {
@@ -54,7 +54,7 @@ func (d directory) alivePeers() (peers []links.Peer) {
 	return peers
 }
 
-// aliveAddresses returns their node addresses.
+// aliveAddresses returns the node addresses of the other nodes that are alive.
 func (d directory) aliveAddresses() (all []string) {
 	for _, peer := range d.alivePeers() {
 		all = append(all, peer.Address)
@@ -62,7 +62,8 @@ func (d directory) aliveAddresses() (all []string) {
 	return all
 }
 
-// serviceAddresses returns the addresses of the services. Any node may be asked to check one.
+// serviceAddresses returns the service addresses of all live nodes. The leader may ask this node to run a
+// health check against any of them.
 func (d directory) serviceAddresses() []string {
 	var all []string
 	d.consensus.View().Nodes.Ascend("", func(_ placement.NodeID, node *placement.Node) bool {

@@ -46,8 +46,8 @@ func (d *disks) checkData(ctx context.Context) error {
 	return dir.Volume().Do(ctx, d.dataTimes.timed(dir.Probe))
 }
 
-// write writes to the data directory after the call has begun.
-func (d *disks) write(ctx context.Context) error {
+// checkWrite makes a new write to the data directory, which proves that the disk worked after the call began.
+func (d *disks) checkWrite(ctx context.Context) error {
 	dir := d.dir.Load()
 	if dir == nil {
 		return ErrStopped
@@ -55,16 +55,17 @@ func (d *disks) write(ctx context.Context) error {
 	return d.leases.Do(ctx, d.dataTimes.timed(dir.ProbeLease))
 }
 
-// checkWork checks every volume that the local copies need. A separate content volume has
+// checkAllVolumes checks every volume that the local copies need. A separate content volume has
 // its own check, so that it cannot block the data directory's.
-func (d *disks) checkWork(ctx context.Context) error {
+func (d *disks) checkAllVolumes(ctx context.Context) error {
 	if err := d.checkData(ctx); err != nil || d.checkContent == nil {
 		return err
 	}
 	return d.contents.Do(ctx, d.contentTimes.timed(d.checkContent))
 }
 
-// explainCheck returns the error of this node's own check, for an operator. If a volume hangs, it names that.
+// explainCheck rewords the error of this node's health check for an operator. If a volume hangs, the new
+// error names the volume.
 func (d *disks) explainCheck(err error) error {
 	what := strings.TrimSuffix(err.Error(), ": "+context.DeadlineExceeded.Error())
 	switch {
@@ -80,15 +81,15 @@ func (d *disks) explainCheck(err error) error {
 
 const (
 	checksKept = 3               // so that one or two stalls do not make a disk slow
-	hungAfter  = 2 * time.Second // from when a single check does
+	hungAfter  = 2 * time.Second // one check that has run this long is enough to make a disk slow
 )
 
 // checkTimes records how long the checks of a volume take. The zero value is ready to use.
 type checkTimes struct {
 	mu      sync.Mutex
 	took    [checksKept]time.Duration // oldest first
-	ended   time.Time                 // of the newest
-	running []time.Time               // beginnings, oldest first
+	ended   time.Time                 // when the last recorded check ended
+	running []time.Time               // start times of the checks in progress, oldest first
 }
 
 // timed returns a function that runs check and records its duration. Checks that overlap count as one,

@@ -1,6 +1,6 @@
-// Package cluster runs one member of a cluster. It finds and watches the other nodes
-// by gossip, takes part in Raft, and runs the scheduler while it is the leader. [New] creates the
-// parts; [Node.Run] starts them in order and stops them in reverse order.
+// Package cluster is a part of a Holdfast node: it runs one member of a cluster. The member finds and
+// watches the other nodes by gossip, takes part in Raft, and runs the scheduler while it is the leader.
+// [New] creates the parts; [Node.Run] starts them in order and stops them in reverse order.
 //
 //	consensus    raft: proposals, linearizable reads, restore, heartbeat
 //	membership   bootstrapping, joining, leaving and recovering a cluster
@@ -10,12 +10,12 @@
 //	pledge, voters, tuning  the rules behind these, without I/O
 //	datadir, logstore       what they keep on disk
 //
-// The parts do not know the Node, whose methods forward to them. new.go makes each part from
-// earlier ones, and start.go runs and stops them. Where two parts need each other, an
-// interface in cycles.go says so.
+// The parts do not know the Node, whose methods forward to them. new.go makes each part from earlier ones,
+// and start.go runs and stops them. Where two parts need each other, an interface in cycles.go breaks the
+// cycle.
 //
-// This package also connects the two loops of a node: the holder loop reads its tasks
-// from the local view and sends its reports to the leader.
+// This package also connects the holder loop, which manages the local copies, to the cluster: the loop
+// reads its tasks from the local view and sends its reports to the leader.
 //
 // # What it does not do
 //
@@ -35,5 +35,5 @@
 // testing/synctest bubbles on the simulated network of internal/testing/simnet; a
 // few tests use real sockets.
 //
-// This package is a part of a node. To run a node in your program, use package agent.
+// To run a node in your program, use package agent.
 package cluster

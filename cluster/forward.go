@@ -9,7 +9,7 @@ import (
 )
 
 // termTransport sends HTTP requests to other nodes, but not on streams that were idle when the raft term
-// changed. Those to the new leader may be dead, and each would cost a forwarded write one attempt.
+// changed. Idle streams to the new leader may be dead, and each would cost a forwarded write one attempt.
 type termTransport struct {
 	*transport.NodeTransport
 	consensus *consensus.Runtime
@@ -26,12 +26,13 @@ func newTermTransport(port *transport.Mux, nodes directory) *termTransport {
 // RoundTrip implements [http.RoundTripper].
 func (t *termTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 	if raft := t.consensus.Raft(); raft != nil {
-		t.enter(raft.CurrentTerm())
+		t.observeTerm(raft.CurrentTerm())
 	}
 	return t.NodeTransport.RoundTrip(req)
 }
 
-func (t *termTransport) enter(term uint64) {
+// observeTerm closes the idle streams if the term is newer than that of the last request.
+func (t *termTransport) observeTerm(term uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if term > t.term {

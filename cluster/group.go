@@ -33,8 +33,8 @@ func newGroup(log hclog.Logger) *group {
 	return g
 }
 
-// opened adds an open resource and the function that closes it.
-func (g *group) opened(name string, stop func()) {
+// addCloser adds an open resource and the function that closes it.
+func (g *group) addCloser(name string, stop func()) {
 	g.stops = append(g.stops, stopper{name, stop})
 }
 
@@ -52,16 +52,16 @@ func (g *group) run(name string, part func(context.Context) error) {
 			}
 		}
 	}()
-	g.opened(name, func() {
+	g.addCloser(name, func() {
 		cancel()
 		<-done
 	})
 }
 
-// stop stops all parts and waits until they have ended, but not longer than limit: a part may wait
-// for a disk that never answers. Then it cancels the remaining parts at once and returns an error.
-// Their resources are still closed in order if that part ever ends, so the data directory stays
-// locked for as long as something may write to it.
+// stop stops all parts and waits until they have ended, but not longer than limit: a part may wait for a
+// disk that never answers. Then it cancels the remaining parts at once and returns an error. Their
+// resources are still closed in order if the stuck part ever ends, so the data directory stays locked for
+// as long as something may write to it.
 func (g *group) stop(limit time.Duration) error {
 	stops := g.stops
 	g.stops = nil

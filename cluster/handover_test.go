@@ -26,7 +26,7 @@ func TestHandOverKeepsClusterTime(t *testing.T) {
 		},
 		"leave":    func(ctx context.Context, old, _ *member) error { return old.node.Leave(ctx) },
 		"transfer": func(ctx context.Context, old, to *member) error { return old.node.Transfer(ctx, to.cfg.Node, "test") },
-		"stop":     func(_ context.Context, old, _ *member) error { old.node.handOver(); return nil },
+		"stop":     func(_ context.Context, old, _ *member) error { old.node.handOverLeadership(); return nil },
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, w *world) {

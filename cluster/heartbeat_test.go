@@ -140,8 +140,9 @@ func TestHeartbeatFollowsLease(t *testing.T) {
 	})
 }
 
-// A heartbeat that makes leases longer must end within a minute after the disks have recovered, also
-// while a voter is down, and without an election. All disks are slow for a few writes.
+// A heartbeat timeout that is long enough to lengthen leases must be lowered within a minute after the
+// disks have recovered, also while a voter is down, and without an election. All disks are slow for a few
+// writes.
 func TestLongLeaseEndsSoon(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		disk := new(slowDisk)

@@ -29,9 +29,9 @@ const (
 	historyPartQuick = 400 * time.Millisecond
 )
 
-// historyGauges is how often the gauges for the history are updated. It reads the list of all
+// historyGaugesEvery is how often the gauges for the history are updated. An update reads the list of all
 // blocks, which can be long.
-const historyGauges = 10 * time.Second
+const historyGaugesEvery = 10 * time.Second
 
 // archive keeps this node's history: it opens the files, fills their gaps, and helps others to fill theirs.
 type archive struct {
@@ -41,8 +41,7 @@ type archive struct {
 	metrics *Metrics
 }
 
-// Walk passes what the log of the cluster has changed, and where this node's history has
-// gaps, newest first.
+// Walk calls the callbacks of w with the changes and the gaps in this node's history, newest first.
 func (n *Node) Walk(w fsm.Walk) { n.archive.store.Walk(w) }
 
 // open opens the files of the history and starts to write them. A failure does not
@@ -55,13 +54,13 @@ func (a archive) open(dir *datadir.Dir, parts *group) {
 	if err != nil {
 		a.log.Warn("cannot open the history: this node only knows what happens from now on", "error", err)
 	}
-	parts.opened("history files", func() {
+	parts.addCloser("history files", func() {
 		if err := a.store.Close(); err != nil {
 			a.log.Warn("close the history", "error", err)
 		}
 	})
 	parts.run("history", a.store.Run)
-	parts.run("history gauges", a.show)
+	parts.run("history gauges", a.updateGauges)
 }
 
 // fill fetches from other nodes what this node's history lacks.
@@ -84,8 +83,8 @@ func (a archive) fill(ctx context.Context) error {
 	}
 }
 
-// show updates the gauges for the history until ctx ends.
-func (a archive) show(ctx context.Context) error {
+// updateGauges updates the gauges for the history until ctx ends.
+func (a archive) updateGauges(ctx context.Context) error {
 	m := a.metrics
 	for ctx.Err() == nil {
 		bytes, began, gaps := a.store.Stats()
@@ -95,13 +94,12 @@ func (a archive) show(ctx context.Context) error {
 		if !began.IsZero() {
 			m.HistoryBegan.Set(float64(began.UnixMilli()) / 1000)
 		}
-		beat.Wait(ctx, historyGauges)
+		beat.Wait(ctx, historyGaugesEvery)
 	}
 	return nil
 }
 
-// fetch returns the block with the entry of that index from the first node that has
-// it, or nil.
+// fetch returns the history block that contains the given log index, from the first node that has it, or nil.
 func (a archive) fetch(ctx context.Context, index uint64) (block []byte) {
 	a.consensus.View().Nodes.Ascend("", func(id placement.NodeID, node *placement.Node) bool {
 		if id != a.id && node.State == placement.NodeAlive {

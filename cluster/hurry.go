@@ -6,8 +6,9 @@ import (
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
-// hurryingListener calls hurry with each node from which a forwarded request arrives. For a read, that node then
-// waits until its own state is as new as the leader's, so its entries must not be held back.
+// hurryingListener calls hurry for each node that forwards an HTTP request to this one. The leader may
+// delay a standby's log entries to send them in batches. But a node that has forwarded a read waits until
+// its state is as new as the leader's, so hurry makes the leader send that node's entries at once.
 type hurryingListener struct {
 	net.Listener
 	hurry func(instance string)

@@ -11,15 +11,15 @@ import (
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
-// inbox takes the loads and the standings that nodes send to the leader. The leader's own take no
-// detour through the network.
-type inbox struct {
+// leaderInbox receives, on the leader, the chain loads and the replica status reports that nodes send
+// outside the log. The leader delivers its own by a direct call.
+type leaderInbox struct {
 	core
 	leader *leader.Loop
 }
 
 // newLoads creates the part that sends the loads of chains to the leader.
-func newLoads(cfg Config, in inbox) *telemetry.Loads {
+func newLoads(cfg Config, in leaderInbox) *telemetry.Loads {
 	return telemetry.NewLoads(telemetry.LoadsConfig{
 		Monotonic: cfg.Elapsed, Logger: in.log, Send: in.sendLoads,
 		Term:      func() uint64 { return in.consensus.Status().Term },
@@ -38,14 +38,14 @@ func (n *Node) ReportLoad(chain placement.ChainID, load float64) error {
 // and sizes below 1 are ignored.
 func (n *Node) ReportSize(chain placement.ChainID, bytes int64) { n.copies.ReportSize(chain, bytes) }
 
-func (in inbox) sendLoads(ctx context.Context, loads map[placement.ChainID]int64) (term uint64, err error) {
+func (in leaderInbox) sendLoads(ctx context.Context, loads map[placement.ChainID]int64) (term uint64, err error) {
 	request := rpc.LoadRequest{Node: in.id, Loads: loads}
 	answer, err := rpc.AskLeader(ctx, in.port, in.consensus, rpc.MethodLoad, request, in.addLoads)
 	return answer.Term, err
 }
 
 // answerLoads stores the loads of another node. Only the leader can do this.
-func (in inbox) answerLoads(
+func (in leaderInbox) answerLoads(
 	ctx context.Context, peer transport.Identity, asked rpc.LoadRequest,
 ) (rpc.LoadAnswer, error) {
 	if err := in.member.Authorize(peer, asked.Node); err != nil {
@@ -54,7 +54,7 @@ func (in inbox) answerLoads(
 	return in.addLoads(ctx, asked)
 }
 
-func (in inbox) addLoads(_ context.Context, asked rpc.LoadRequest) (rpc.LoadAnswer, error) {
+func (in leaderInbox) addLoads(_ context.Context, asked rpc.LoadRequest) (rpc.LoadAnswer, error) {
 	if !in.consensus.IsLeader() {
 		return rpc.LoadAnswer{}, in.consensus.NotLeader()
 	}
@@ -62,33 +62,33 @@ func (in inbox) addLoads(_ context.Context, asked rpc.LoadRequest) (rpc.LoadAnsw
 	return rpc.LoadAnswer{Term: term}, err
 }
 
-// newStandings creates the part that sends the standings of this node's copies to the leader.
-func newStandings(in inbox) *standings.Sender {
+// newReplicaReporter creates the part that sends the status reports of this node's replicas to the leader.
+func newReplicaReporter(in leaderInbox) *standings.Sender {
 	caller := transport.NewCaller(in.port)
 	return standings.NewSender(standings.Config{
 		Node: in.id, Incarnation: in.member.Incarnation, LeaderChanged: in.consensus.LeaderChanged, Logger: in.log,
 		Send: func(ctx context.Context, r standings.Request) (standings.Answer, error) {
-			return rpc.AskLeaderOften(ctx, caller, in.consensus, standings.Method, r, in.hearStandings)
+			return rpc.AskLeaderOften(ctx, caller, in.consensus, standings.Method, r, in.storeReplicaReports)
 		},
 	})
 }
 
-// Standings returns what nodes have said about their copies of chains with acks. Only the leader knows it:
-// on other nodes, it returns nil.
+// Standings returns the status reports that nodes have sent about their copies of databases. Only the
+// leader has them: on other nodes, it returns nil.
 func (n *Node) Standings() placement.Standings { return n.leader.Standings() }
 
-// answerStandings stores the standings of another node. Only the leader can do this.
-func (in inbox) answerStandings(
+// answerReplicaReports stores the replica status reports of another node. Only the leader can do this.
+func (in leaderInbox) answerReplicaReports(
 	ctx context.Context, peer transport.Identity, r standings.Request,
 ) (standings.Answer, error) {
-	in.consensus.Serving(ctx) // nodes ask as soon as they know of the election
+	in.consensus.Serving(ctx) // wait for a new term to start: nodes report right after an election
 	if err := in.member.Authorize(peer, r.Node); err != nil {
 		return standings.Answer{}, err
 	}
-	return in.hearStandings(ctx, r)
+	return in.storeReplicaReports(ctx, r)
 }
 
-func (in inbox) hearStandings(ctx context.Context, r standings.Request) (standings.Answer, error) {
+func (in leaderInbox) storeReplicaReports(ctx context.Context, r standings.Request) (standings.Answer, error) {
 	if in.consensus.Serving(ctx) == nil {
 		return standings.Answer{}, in.consensus.NotLeader()
 	}

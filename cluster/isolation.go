@@ -17,23 +17,24 @@ import (
 
 const isolationCheckEvery = 2 * time.Second
 
-// isolationPause returns the time between two checks among so many nodes. Without a leader, every node dials every
-// voter, and the handshakes of a large cluster must not keep the voters from their election.
+// isolationPause returns the time between two checks in a cluster of the given size. Without a leader,
+// every node dials every voter, and the handshakes of a large cluster must not delay the election.
 func isolationPause(nodes int) time.Duration {
 	const nodesPerCheck = 100
 	return isolationCheckEvery * time.Duration(1+nodes/nodesPerCheck)
 }
 
-// isolationWatch explains why a member has no leader, or votes alone although it has seeds. It only reports, because
-// a seed in another cluster may just be an old address that has been given to another machine.
+// isolationWatch explains why a member has no leader, or is the only voter although it has seeds. It only
+// reports, because a seed in another cluster may just be an old address that has been given to another
+// machine.
 type isolationWatch struct {
 	core
-	seeds      []string
-	dataDir    string
-	tls        bool
-	network    transport.Network
-	conditions *ownConditions
-	repeated   *throttle
+	seeds       []string
+	dataDir     string
+	tls         bool
+	network     transport.Network
+	conditions  *ownConditions
+	logThrottle *throttle
 }
 
 func (w isolationWatch) run(ctx context.Context) error {
@@ -51,15 +52,16 @@ func (w isolationWatch) run(ctx context.Context) error {
 			why = w.checkSeeds(ctx)
 		}
 		w.conditions.report(origin.ForeignSeed, why)
-		if why != "" && w.repeated.allows(origin.ForeignSeedAdvice) {
+		if why != "" && w.logThrottle.allows(origin.ForeignSeedAdvice) {
 			w.log.Warn("this node cannot join its seeds", "why", why, "advice", origin.ForeignSeedAdvice)
 		}
 	}
 	return nil
 }
 
-// checkVoters reports whether another voter answers, and logs those that a majority lacks. Gossip cannot tell, since
-// a node of another cluster answers the probes for a voter whose name and address it has.
+// checkVoters dials the other voters, and reports whether any answers. If too few answer for a quorum, it
+// logs the missing ones. Gossip cannot replace this check: a node of another cluster that has a voter's
+// name and address answers the gossip probes for that voter.
 func (w isolationWatch) checkVoters(ctx context.Context) (otherAnswers bool) {
 	ctx, cancel := context.WithTimeout(ctx, isolationCheckEvery)
 	defer cancel()
@@ -82,7 +84,7 @@ func (w isolationWatch) checkVoters(ctx context.Context) (otherAnswers bool) {
 	})
 	needed := len(missing) - (len(status.Voters)-1)/2
 	const text = "too few voters answer to elect a leader: start the missing ones, or check the network"
-	if needed > 0 && !w.member.Forming() && !errors.Is(ctx.Err(), context.Canceled) && w.repeated.allows(text) {
+	if needed > 0 && !w.member.Forming() && !errors.Is(ctx.Err(), context.Canceled) && w.logThrottle.allows(text) {
 		w.log.Warn(text, "missing", missing, "needed", needed)
 	}
 	return slices.ContainsFunc(answered, func(id placement.NodeID) bool { return id != "" })
@@ -96,7 +98,7 @@ func (w isolationWatch) checkSeeds(ctx context.Context) string {
 	var checks sync.WaitGroup
 	for i, seed := range w.seeds {
 		checks.Go(func() {
-			addresses, _ := w.network.Resolve(ctx, seed) // the watch of names reports a failure
+			addresses, _ := w.network.Resolve(ctx, seed) // watchNames reports a failure
 			foreign[i] = slices.ContainsFunc(addresses, func(address string) bool {
 				return w.isForeign(seeds.Probe(ctx, w.port, w.network, address, w.tls))
 			})

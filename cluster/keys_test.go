@@ -8,8 +8,8 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// The founders of a cluster join before it has the feature level for keys with a prefix. They must get these
-// keys afterwards.
+// The bootstrap servers of a cluster join before it has the feature level for keys with a prefix. They
+// must get these keys afterwards.
 func TestFoundersWithPrefixedKeys(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		for i := 1; i <= 3; i++ {

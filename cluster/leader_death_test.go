@@ -85,8 +85,8 @@ func (r refusing) Dial(ctx context.Context, address string) (net.Conn, error) {
 	return r.Network.Dial(ctx, address)
 }
 
-// One follower's word must not be enough. The leader's streams to one follower after another are
-// reset at random times, while its port seems to be closed.
+// A leader must not be replaced because a single follower believes that it is dead. The leader's streams
+// to one follower after another are reset at random times, while its port seems to be closed.
 func TestRefusingLeaderIsKept(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		var refuses atomic.Pointer[string]
@@ -112,9 +112,9 @@ func TestRefusingLeaderIsKept(t *testing.T) {
 	})
 }
 
-// Closed streams and silence must not be enough: the leader's port must also refuse
-// connections. The link between the leader and one follower is cut for less than the
-// heartbeat timeout, and all its streams are reset.
+// Closed streams and silence must not start an early election: the leader's port must also refuse
+// connections. The link between the leader and one follower is cut for less than the heartbeat timeout,
+// and all its streams are reset.
 func TestSilentLeaderIsWaitedFor(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.startAll(3, 3)
@@ -266,7 +266,7 @@ func TestEarlyElectionAtDistance(t *testing.T) {
 	})
 }
 
-// A minority that hears nothing must not stand, and neither must voters that were paused themselves.
+// A minority that hears nothing must not start an election, and neither must voters that were paused themselves.
 func TestSilenceNeedsEvidence(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		var paused atomic.Int64 // a process that was paused finds that its clock has jumped

@@ -35,7 +35,7 @@ func (c Config) validateLevel() error {
 	return nil
 }
 
-// checkStoredLevel refuses a limit that the data directory has passed, without waiting for a leader.
+// checkStoredLevel returns an error if the stored state is already above FeatureLevelMax. It needs no leader.
 func (c Config) checkStoredLevel(raft *consensus.Runtime) error {
 	limit := c.FeatureLevelMax
 	if limit == 0 {
@@ -48,12 +48,12 @@ func (c Config) checkStoredLevel(raft *consensus.Runtime) error {
 	if level > limit {
 		return levelcap.TooLow(limit, level)
 	}
-	c.warnOfHeldSettings(limit)
+	c.warnOfInactiveSettings(limit)
 	return nil
 }
 
-// warnOfHeldSettings logs the settings that take effect only above the limit.
-func (c Config) warnOfHeldSettings(limit int) {
+// warnOfInactiveSettings logs the settings that have no effect because they need a feature level above limit.
+func (c Config) warnOfInactiveSettings(limit int) {
 	for _, s := range []struct {
 		name  string
 		given bool

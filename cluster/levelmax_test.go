@@ -26,8 +26,8 @@ func (w *world) staysAt(level int, when string) {
 	}
 }
 
-// One node with a limit holds the level: as a founder, as a standby, and when it has been dead for so long
-// that raft has dropped it. The level rises when it returns without the limit, or is removed.
+// One node with a limit holds the level: as a bootstrap server, as a standby, and when it has been dead
+// for so long that raft has dropped it. The level rises when it returns without the limit, or is removed.
 func TestOneNodeHoldsTheLevel(t *testing.T) {
 	sweep.Only(t)
 	for _, end := range []string{"restarted", "removed"} {

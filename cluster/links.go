@@ -7,7 +7,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// linkView shows the node and its peers to the checker of links.
+// linkView provides the callbacks through which [links.Checker] reads the state of this node and its peers.
 type linkView struct {
 	core
 	gossip      *gossip.Gossip
@@ -16,10 +16,10 @@ type linkView struct {
 	catchUps    *catchUps
 }
 
-func newLinks(cfg Config, view linkView, nodes directory, echoes *echoer) *links.Checker {
+func newLinks(cfg Config, view linkView, nodes directory, linkProbes *linkProber) *links.Checker {
 	return links.New(links.Config{
 		State: view.state, Voters: view.otherVoters, Peer: view.peer, Report: view.report,
-		Alive: nodes.alivePeers, Echo: echoes.echo, Gossip: view.gossip, Keyed: cfg.GossipKeys != nil,
+		Alive: nodes.alivePeers, Echo: linkProbes.probeLink, Gossip: view.gossip, Keyed: cfg.GossipKeys != nil,
 	})
 }
 
@@ -43,8 +43,9 @@ func (v linkView) state() links.State {
 	}
 }
 
-// leaderInstance returns the instance that raft follows and hears, or "". A standby follows a dead leader for
-// up to ten seconds.
+// leaderInstance returns the leader's instance, or "" if there is no leader or its raft streams have
+// closed. The second check is needed because raft on a standby still names a dead leader for up to ten
+// seconds.
 func leaderInstance(raft *consensus.Runtime) string {
 	if l := raft.Leader(); l != nil && !raft.LeaderDisconnected() {
 		return l.Instance

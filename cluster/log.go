@@ -17,8 +17,8 @@ const (
 	throttleMax   = 256 // messages remembered; when full, new ones are not logged
 )
 
-// throttle allows each message once a minute, so that a lasting problem does not fill the
-// log. The zero value is ready to use and safe for concurrent use.
+// throttle allows each message once a minute, so that a persistent problem does not fill the log. The zero
+// value is ready to use and safe for concurrent use.
 type throttle struct {
 	mu   sync.Mutex
 	last map[string]time.Time
@@ -61,7 +61,7 @@ type raftLogger struct {
 // Warn implements hclog.Logger.
 func (l raftLogger) Warn(msg string, args ...any) {
 	switch {
-	case l.repeats(msg, args):
+	case l.isRepeated(msg, args):
 		l.Debug(msg, args...)
 	case l.forming():
 		l.Info(msg, args...)
@@ -72,23 +72,23 @@ func (l raftLogger) Warn(msg string, args ...any) {
 
 // Error implements hclog.Logger.
 func (l raftLogger) Error(msg string, args ...any) {
-	if slices.ContainsFunc(args, closedHere) || l.repeats(msg, args) {
+	if slices.ContainsFunc(args, isClosedConnError) || l.isRepeated(msg, args) {
 		l.Debug(msg, args...)
 		return
 	}
 	l.Logger.Error(msg, args...)
 }
 
-// closedHere reports whether a logged value is the error of a connection that this node has closed, as
+// isClosedConnError reports whether a logged value is the error of a connection that this node has closed, as
 // it does when it stops or changes its heartbeat.
-func closedHere(value any) bool {
+func isClosedConnError(value any) bool {
 	err, _ := value.(error)
 	return errors.Is(err, net.ErrClosed)
 }
 
-// repeats reports whether the same message about the same peer was logged within the last
+// isRepeated reports whether the same message about the same peer was logged within the last
 // minute.
-func (l raftLogger) repeats(msg string, args []any) bool {
+func (l raftLogger) isRepeated(msg string, args []any) bool {
 	for i := 0; i+1 < len(args); i += 2 {
 		switch args[i] {
 		case "peer", "server-id", "target", "candidate":

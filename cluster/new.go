@@ -24,77 +24,79 @@ func New(cfg Config) (*Node, error) {
 	return n, nil
 }
 
-// assemble makes the parts, each from those above it, and the Node last. An argument &later.x marks a
-// cycle: that part is made further down. [Node.start] gives the parts their files, and runs them.
-// [Node.Run] stops them in the reverse order, after it has handed over the owned chains and the lead.
+// assemble creates the parts of a node in dependency order, and the Node last. Where two parts need each
+// other, the first one gets a placeholder, &later.x, which is filled in at the end (see [laterParts]).
+//
+// assemble starts nothing. [Node.start] opens the files and runs the parts. [Node.Run] stops the parts in
+// reverse order, after the node has handed over its owned chains, its vote and its leadership.
 func assemble(cfg Config) (*Node, error) {
 	var later laterParts
 	log := cfg.Logger.With("node", string(cfg.Node))
 	names := hostnames.New(cfg.Network)
 	cfg.Logger = log
 	cfg.Network = names
-	repeated := new(throttle)
+	logThrottle := new(throttle)
 	disks := newDisks(cfg)
 	record := &ownerRecord{boot: cfg.Boot, owns: cfg.canOwn(), program: cfg.OwnProgram, disks: disks, log: log}
-	past := history.New(history.Config{SizeMax: cfg.HistoryBytes, Gate: cfg.Gate, Logger: log.Named("history")})
+	historyStore := history.New(history.Config{SizeMax: cfg.HistoryBytes, Gate: cfg.Gate, Logger: log.Named("history")})
 
-	// These parts make the node a member, which can lead.
+	// These parts let the node join a cluster, take part in raft, and lead.
 	port, err := newPort(cfg, names, &later.gatekeeper, &later.member, &later.addresses)
 	if err != nil {
 		return nil, err
 	}
-	raft := newConsensus(cfg, port, disks, past, &later.member, &later.gossip, &later.leader, &later.digests)
-	member := newMember(cfg, port, raft, record, repeated, &later.gossip, &later.leader)
+	raft := newConsensus(cfg, port, disks, historyStore, &later.member, &later.gossip, &later.leader, &later.digests)
+	member := newMember(cfg, port, raft, record, logThrottle, &later.gossip, &later.leader)
 	c := core{cfg.Node, log, port, raft, member}
 	nodes := directory{cfg.Node, raft}
 	volume := newAdapterVolume(cfg, raft.View)
 	cfg.Telemetry = volume.sample
-	gossip, facts, err := newGossip(cfg, c, names, nodes, &later.gossip)
+	gossip, telemetryStore, err := newGossip(cfg, c, names, nodes, &later.gossip)
 	if err != nil {
 		return nil, err
 	}
-	caller := transport.NewCaller(port) // probes, checks and comparisons share its streams
+	caller := transport.NewCaller(port) // shared by probes, service checks and state comparisons
 	services := serviceChecker{c, caller, names}
-	lead := newLeader(cfg, c, gossip, facts, services, &later.probes, &later.echoes)
+	lead := newLeader(cfg, c, gossip, telemetryStore, services, &later.probes, &later.linkProbes)
 	conditions := &ownConditions{leader: lead}
 	certificate := &certificateWatch{core: c, state: cfg.Certificate, conditions: conditions}
 
-	// These hold copies and own chains.
+	// These parts hold copies and own chains.
 	tasks := copies.New(cfg.Node, port, raft, member)
 	holder, err := newHolder(cfg, tasks, disks)
 	if err != nil {
 		return nil, err
 	}
-	inbox := inbox{c, lead}
+	inbox := leaderInbox{c, lead}
 	loads := newLoads(cfg, inbox)
-	standings := newStandings(inbox)
-	driven := drivenNode{c, &later.keeper, transport.NewCaller(port), disks, tasks, standings, volume}
+	replicaReports := newReplicaReporter(inbox)
+	driven := driverHost{c, &later.keeper, transport.NewCaller(port), disks, tasks, replicaReports, volume}
 	driver := newDriver(cfg, driven, record)
 	external := new(externalRunner)
 	health := health{disks, holder, driver, external}
 	leases, owners := newOwners(cfg, c, lead, health, certificate)
 	workers := &workerRelay{core: c, caller: transport.NewCaller(port), leader: lead}
 
-	// These watch the node and its peers.
-	echoes := &echoer{c, transport.NewCaller(port), lead, disks, conditions}
+	// These parts monitor the node and its peers.
+	linkProbes := &linkProber{c, transport.NewCaller(port), lead, disks, conditions}
 	catchUps := &catchUps{core: c, leader: lead}
-	links := newLinks(cfg, linkView{c, gossip, certificate, conditions, catchUps}, nodes, echoes)
+	links := newLinks(cfg, linkView{c, gossip, certificate, conditions, catchUps}, nodes, linkProbes)
 	scorers := &scorerNames{core: c, leader: lead, registry: cfg.Registry}
-	probes := &prober{c, caller, lead, health, certificate, links, scorers, catchUps, repeated}
+	probes := &prober{c, caller, lead, health, certificate, links, scorers, catchUps, logThrottle}
 	ready := &readiness{core: c, catchUps: catchUps}
 	digests := digest.New(digest.Config{
 		Consensus: raft, Caller: caller, LeaderTime: lead.Now, Metrics: cfg.Metrics, Logger: log.Named("digest"),
 	})
 
-	// This closes the cycles. No part learns of another part after this.
+	// Fill in the placeholders, now that all parts exist.
 	later.gatekeeper.gatekeeper = member
-	later.member.newcomer = member
+	later.member.joinState = member
 	later.addresses.addressBook = raft
 	later.gossip.gossiper = gossip
-	later.leader.termLeader = lead
+	later.leader.leaderLoop = lead
 	later.digests.applyObserver = digests
 	later.probes.probeSender = probes
-	later.echoes.echoSender = echoes
+	later.linkProbes.linkProbeSender = linkProbes
 	if owners != nil {
 		later.keeper.ownership = owners.Keeper
 	}
@@ -102,18 +104,18 @@ func assemble(cfg Config) (*Node, error) {
 	failed, fail := context.WithCancelCause(context.Background())
 	killed, kill := context.WithCancel(context.Background())
 	return &Node{
-		cfg: cfg, core: c, names: names, disks: disks, nodes: nodes, gossip: gossip, telemetry: facts, leader: lead,
+		cfg: cfg, core: c, names: names, disks: disks, nodes: nodes, gossip: gossip, telemetry: telemetryStore, leader: lead,
 		https: newTermTransport(port, nodes), pulls: port.NodeTransport(transport.KindPull, nodes.instanceOf),
 		lobby: newLobby(cfg),
 
 		copies: tasks, holder: holder, driver: driver, external: external, record: record, leases: leases,
-		owners: owners, workers: workers, inbox: inbox, loads: loads, standings: standings,
+		owners: owners, workers: workers, inbox: inbox, loads: loads, replicaReports: replicaReports,
 
-		conditions: conditions, certificate: certificate, services: services, echoes: echoes, links: links,
+		conditions: conditions, certificate: certificate, services: services, linkProbes: linkProbes, links: links,
 		scorers: scorers, catchUps: catchUps, probes: probes, ready: ready, digests: digests,
-		archive: archive{c, past, ready, cfg.Metrics},
+		archive: archive{c, historyStore, ready, cfg.Metrics},
 		isolation: isolationWatch{
-			c, cfg.Join, cfg.DataDir, cfg.Wrap.ClientConn != nil, names, conditions, repeated,
+			c, cfg.Join, cfg.DataDir, cfg.Wrap.ClientConn != nil, names, conditions, logThrottle,
 		},
 
 		failed: failed, fail: fail, bound: make(chan struct{}),

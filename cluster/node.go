@@ -45,22 +45,22 @@ type Node struct {
 	https     *termTransport
 	pulls     *transport.NodeTransport
 
-	copies    *copies.Service
-	holder    *holder.Loop   // nil with an external runner or an adapter
-	driver    *driver.Driver // nil without an adapter
-	external  *externalRunner
-	record    *ownerRecord
-	leases    *nodesession.Link
-	owners    *nodesession.Session // nil without a service
-	workers   *workerRelay
-	inbox     inbox
-	loads     *telemetry.Loads
-	standings *standings.Sender
+	copies         *copies.Service
+	holder         *holder.Loop   // nil with an external runner or an adapter
+	driver         *driver.Driver // nil without an adapter
+	external       *externalRunner
+	record         *ownerRecord
+	leases         *nodesession.Link
+	owners         *nodesession.Session // nil without a service
+	workers        *workerRelay
+	inbox          leaderInbox
+	loads          *telemetry.Loads
+	replicaReports *standings.Sender
 
 	conditions  *ownConditions
 	certificate *certificateWatch
 	services    serviceChecker
-	echoes      *echoer
+	linkProbes  *linkProber
 	links       *links.Checker
 	isolation   isolationWatch
 	scorers     *scorerNames
@@ -78,10 +78,10 @@ type Node struct {
 	kill   context.CancelFunc
 }
 
-// Run opens the data directory, starts all parts and runs until ctx ends; then it stops
-// everything and returns nil. A leader first transfers leadership, and a voter its vote if a standby can take
-// it. If the node fails earlier, Run returns the cause, and the process should exit. Run also returns an error within
-// seconds if a part does not stop, such as on a disk that hangs.
+// Run opens the data directory, starts all parts and runs until ctx ends; then it stops everything and
+// returns nil. A leader first transfers leadership, and a voter hands its vote to a standby if there is
+// one. If the node fails earlier, Run returns the cause, and the process should exit. Run also returns an
+// error within seconds if a part does not stop, such as on a disk that hangs.
 func (n *Node) Run(ctx context.Context) error {
 	if !n.ran.CompareAndSwap(false, true) {
 		return errors.New("cluster: Run called twice")
@@ -99,7 +99,7 @@ func (n *Node) Run(ctx context.Context) error {
 		n.consensus.RefuseVote()
 		n.YieldOwned(n.killed)
 		n.handOverVote()
-		n.handOver()
+		n.handOverLeadership()
 	} else if !errors.Is(err, errKilled) {
 		n.fail(err)
 		limit = failedStopTimeout
@@ -141,7 +141,7 @@ func (n *Node) wait(ctx context.Context, parts *group) (err error) {
 	case err = <-n.member.Expelled():
 	}
 	switch {
-	case err == nil && n.killed.Err() != nil: // also if ctx has ended with it
+	case err == nil && n.killed.Err() != nil: // Kill wins if ctx has ended too
 		n.log.Info("stopping: killed")
 		return errKilled
 	case err == nil:
@@ -189,8 +189,8 @@ func (n *Node) Restore(ctx context.Context, saved io.Reader, how RestoreOptions)
 	return n.consensus.Restore(ctx, saved, how)
 }
 
-// Transfer transfers leadership to another voter, or to one that raft chooses if to is
-// "". The log names by as the requester.
+// Transfer transfers leadership to another voter, or to one that raft chooses if to is "". The parameter
+// by names the requester in log messages.
 func (n *Node) Transfer(ctx context.Context, to placement.NodeID, by string) error {
 	return n.consensus.Transfer(ctx, to, by)
 }
@@ -220,8 +220,8 @@ func (n *Node) AwaitContent(ctx context.Context, chain placement.ChainID) error 
 func (n *Node) Leave(ctx context.Context) error { return n.member.Leave(ctx) }
 
 // TakeVote makes a running node a standby, so that it can be removed. Only the leader can do this, and
-// for itself it only transfers leadership and returns a *NotLeaderError. It refuses if the remaining
-// voters would have no live majority.
+// when asked to demote itself, it only transfers leadership and returns a *NotLeaderError. It refuses if
+// the remaining voters would have no live majority.
 func (n *Node) TakeVote(ctx context.Context, of *placement.Node) error {
 	return n.leader.TakeVote(ctx, of)
 }

@@ -10,8 +10,8 @@ import (
 
 func nonVoter(c *Config) { c.NonVoter = true }
 
-// A non-voter must neither bootstrap a cluster nor count towards one. While a founder is missing, the
-// feature level is too low to record the flag, so it must wait. Later, it must refuse a vote.
+// A non-voter must neither bootstrap a cluster nor count towards one. While a bootstrap server is missing,
+// the feature level is too low to record the flag, so it must wait. Later, it must refuse a vote.
 func TestNonVoterFoundsNothing(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		m := w.start(4, 3, nonVoter)

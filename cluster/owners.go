@@ -29,7 +29,7 @@ func newOwners(
 	}
 	leases := &nodesession.Link{
 		Node: c.id, Consensus: c.consensus, Member: c.member, Leader: lead, Caller: transport.NewCaller(c.port),
-		Probe: h.forLease, Down: down, Retiring: &certificate.retiring, ServiceCheck: cfg.ServiceCheck,
+		Probe: h.checkForLease, Down: down, Retiring: &certificate.retiring, ServiceCheck: cfg.ServiceCheck,
 	}
 	if own == nil {
 		return leases, nil
@@ -37,8 +37,9 @@ func newOwners(
 	return leases, nodesession.New(leases, own, cfg.Awake, c.log.Named("owners"))
 }
 
-// ownerRecord keeps in the data directory which process may own chains. With it, the next process need
-// not wait for the lease of one that has ended.
+// ownerRecord records in the data directory which process of this node may own chains. After a restart,
+// the record can prove that the previous process has ended. Its chains then get new owners without waiting
+// for its lease to expire.
 type ownerRecord struct {
 	boot    string // see [Config.Boot]
 	owns    bool
@@ -56,11 +57,13 @@ func (o *ownerRecord) predecessor() placement.Incarnation { return o.ended }
 // predecessor has been killed. Usually this takes milliseconds.
 const programEndTimeout = 5 * time.Second
 
-// endedOwner returns the last process of this directory that could own chains, if it ran
-// during this boot of the machine and has ended: its lock is free, and so is that of the
-// program that acted for it. Otherwise it may live on, such as on a machine from which the
-// volume was detached. It must be called before this process announces itself.
-func (o *ownerRecord) endedOwner(ctx context.Context, dir *datadir.Dir) placement.Incarnation {
+// findEndedOwner returns the previous process of this data directory that could own chains, if that
+// process has certainly ended, or else 0. It must be called before this process registers with the leader.
+//
+// A free lock on the directory is proof only if the previous process ran during this boot of this machine.
+// Otherwise the volume may have been detached from a machine on which the process still runs and serves
+// its chains. If the process had a separate service program, that program must have ended as well.
+func (o *ownerRecord) findEndedOwner(ctx context.Context, dir *datadir.Dir) placement.Incarnation {
 	last, err := dir.Owner()
 	if err != nil || o.boot == "" || last.Boot != o.boot {
 		return 0
@@ -103,8 +106,8 @@ func (n *Node) Owned(chain placement.ChainID) (token placement.Token, ok bool) {
 	return n.owners.Keeper.Owned(chain)
 }
 
-// Serves is like Owned. For a chain with acks, the copy must also let clients in
-// (docs/internals/rules.md#r3), and must have confirmed that a moment ago.
+// Serves is like Owned. For a database, the copy must also accept clients (docs/internals/rules.md#r3),
+// and must have confirmed that recently.
 func (n *Node) Serves(chain placement.ChainID) (token placement.Token, ok bool) {
 	if token, ok = n.Owned(chain); ok && n.driver != nil && !n.driver.Serves(chain, token) {
 		return 0, false
@@ -122,12 +125,13 @@ func (n *Node) PromiseOwned(chain placement.ChainID, token placement.Token, limi
 	return n.owners.Keeper.Promise(chain, token, limit)
 }
 
-// yieldTimeout limits how long a stopping node waits until others own its chains. Usually it takes
-// what the service needs, and then a leader. Only many chains on a slow machine take longer.
+// yieldTimeout limits how long a stopping node waits until other nodes own its chains. Usually the wait is
+// only the time for the service to yield and the leader to reassign. Many chains on a slow machine take
+// longer.
 const yieldTimeout = 20 * time.Second
 
-// YieldOwned gives back what this node owns, and waits a moment so that callers learn of it. After
-// that, the service can close its port. Run does this before it stops; call it earlier if the
+// YieldOwned releases the chains that this node owns, and waits a moment so that their clients learn of
+// it. After that, the service can close its port. Run does this before it stops; call it earlier if the
 // service needs the node to finish its last requests. Further calls wait for the first one.
 func (n *Node) YieldOwned(ctx context.Context) {
 	if n.owners == nil {

@@ -14,10 +14,13 @@ import (
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
-// checkTimeout is a little less than the leader waits for a probe, so that it learns what hangs.
+// checkTimeout limits a node's own health check. It is a little shorter than the leader's probe timeout,
+// so that the answer can tell the leader what hangs.
 const checkTimeout = 900 * time.Millisecond
 
-// prober sends the leader's probes, and answers them. They also carry the leader's news.
+// prober sends health probes while this node leads, and answers the probes that it receives. A probe also
+// carries the leader's commit index and clock, the lagging followers, and the names of the voters'
+// scorers.
 type prober struct {
 	core
 	caller      *transport.Caller
@@ -27,22 +30,22 @@ type prober struct {
 	links       *links.Checker
 	scorers     *scorerNames
 	catchUps    *catchUps
-	repeated    *throttle
+	logThrottle *throttle
 }
 
-// probe asks a node, possibly this one, whether it can work.
+// probe asks a node, possibly this one, whether it is healthy, and returns the node's last log index.
 func (p *prober) probe(ctx context.Context, node *placement.Node) (index uint64, err error) {
 	request := rpc.ProbeRequest{Instance: node.Instance, Incarnation: node.Incarnation, Committed: p.consensus.Committed()}
 	request.Clock = p.leader.ReadClock()
 	if node.Instance == p.member.Instance() {
 		answer, err := p.answerProbe(ctx, p.member.Identity(), request)
-		if err != nil { // as another node would get it
+		if err != nil { // return the same error type as a remote call
 			return 0, &transport.RPCError{Code: transport.RPCCodeFailed, Detail: err.Error()}
 		}
 		return answer.Index, nil
 	}
-	request.CatchingUp = p.catchUps.toTell(node.Instance)
-	request.Scorers = new(p.scorers.ofVoters())
+	request.CatchingUp = p.catchUps.listForProbe(node.Instance)
+	request.Scorers = new(p.scorers.namesOfVoters())
 	if r := p.scorers.faults(); len(r.Faults) > 0 {
 		request.ScorerReport = &r
 	}
@@ -77,17 +80,17 @@ func (p *prober) answerProbe(
 	if asked.Scorers != nil {
 		p.scorers.replace(*asked.Scorers)
 	}
-	p.scorers.hear(asked.ScorerReport)
-	p.catchUps.told.Store(&toldCatchUps{asked.CatchingUp, time.Now()})
+	p.scorers.storeReport(asked.ScorerReport)
+	p.catchUps.reported.Store(&reportedCatchUps{asked.CatchingUp, time.Now()})
 	checking, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	err := p.certificate.check()
 	if err == nil {
-		err = p.health.forProbe(checking)
+		err = p.health.checkForProbe(checking)
 	}
 	if err != nil {
 		err = p.health.disks.explainCheck(err)
-		if ctx.Err() == nil && p.repeated.allows("own check") {
+		if ctx.Err() == nil && p.logThrottle.allows("own check") {
 			p.log.Warn("this node cannot work", "error", err)
 		}
 		return rpc.ProbeAnswer{}, err
@@ -107,12 +110,12 @@ type health struct {
 	external *externalRunner
 }
 
-// forProbe makes the check for the leader's probe.
-func (h health) forProbe(ctx context.Context) error { return h.check(ctx, h.disks.checkData) }
+// checkForProbe runs the health check for the leader's probe.
+func (h health) checkForProbe(ctx context.Context) error { return h.check(ctx, h.disks.checkData) }
 
-// forLease makes the check before the node renews its lease. Without a holder loop, it must not
-// use the disk check of the leader's probes: each would refuse the other.
-func (h health) forLease(ctx context.Context) error { return h.check(ctx, h.disks.write) }
+// checkForLease runs the health check before the node renews its lease. Without a holder loop, it writes
+// to another file than checkForProbe, so that the two checks do not wait for each other.
+func (h health) checkForLease(ctx context.Context) error { return h.check(ctx, h.disks.checkWrite) }
 
 // check checks the disk and whatever manages the copies. The holder loop checks the disk itself.
 func (h health) check(ctx context.Context, disk func(context.Context) error) error {

@@ -10,14 +10,14 @@ import (
 	"github.com/holdfast-cluster/holdfast/internal/sys/beat"
 )
 
-// Times of the comparison of a node's log with the leader's. Entries differ too much in size for
-// their number to say how far behind a node is, so time decides.
+// Thresholds and intervals for detecting that a node lags behind the leader. Entries differ too much in
+// size for their number to say how far behind a node is, so time decides.
 const (
-	behindAfter    = 3 * time.Second // a node lacks an entry that has been committed for so long
-	compareEvery   = time.Second
-	compareEarly   = 100 * time.Millisecond // until the node is ready
-	followerWithin = 10 * time.Second       // the leader logs a follower that lacks an entry for so long
-	followerRepeat = time.Minute            // and repeats that
+	behindAfter  = 3 * time.Second // a node is behind if it lacks an entry committed this long ago
+	compareEvery = time.Second
+	compareEarly = 100 * time.Millisecond // replaces compareEvery until the node is ready
+	lagWarnAfter = 10 * time.Second       // the leader logs a follower that lacks an entry for so long
+	lagWarnEvery = time.Minute            // how often the leader repeats that warning
 )
 
 // readiness says whether this node keeps up with the log.
@@ -61,7 +61,7 @@ type pendingIndex struct {
 	since time.Time
 }
 
-// backlogMax limits a backlog. An index that does not fit is added later, so it seems younger.
+// backlogMax limits the length of a backlog. Indexes that do not fit are added later, which understates their age.
 const backlogMax = 1024
 
 // update adds the present commit index and drops those that the node has reached. It returns for how
@@ -88,7 +88,7 @@ func (r *readiness) watch(ctx context.Context) error {
 		committed, applied := r.consensus.Committed(), r.consensus.View().Index
 		indexes := [2]uint64{committed, applied}
 		if ready && len(pending) == 0 && indexes == compared {
-			continue // the same result, for which it may have to read the log
+			continue // nothing has changed, and comparing again might read the log
 		}
 		compared = indexes
 		age, wasLate := pending.update(committed, r.consensus.HasApplied), late
@@ -114,9 +114,9 @@ func (r *readiness) watch(ctx context.Context) error {
 	return nil
 }
 
-// hasAppliedOwnStart reports whether the local state includes the announcement of this process, and
-// so all that was committed before it started. A commit index cannot show that: the leader's first
-// request may be an old one that it repeats.
+// hasAppliedOwnStart reports whether this node has applied the entry that registered this process, and so
+// every entry that was committed before the process started. Reaching the leader's commit index does not
+// prove that: the first request from the leader may be the retry of an old one, with an old commit index.
 func (r *readiness) hasAppliedOwnStart() bool {
 	self, own := r.consensus.View().Node(r.id), r.member.Incarnation()
 	return own != 0 && self != nil && self.Incarnation == own
@@ -141,7 +141,7 @@ func (t *catchUps) watchFollowers(ctx context.Context) error {
 		var lagging []CatchUp
 		committed := t.consensus.Committed()
 		for _, p := range raftPeers(t.consensus, t.leader) {
-			if !p.Known || p.Leader || p.Answered >= followerWithin { // the health checks report a silent one
+			if !p.Known || p.Leader || p.Answered >= lagWarnAfter { // the health checks report silent followers
 				continue
 			}
 			lag := before[p.Instance]
@@ -150,7 +150,7 @@ func (t *catchUps) watchFollowers(ctx context.Context) error {
 			noSnapshot := t.consensus.LacksSnapshotFor(p.Match)
 			switch {
 			case noSnapshot: // the fault is the leader's
-			case age >= followerWithin && time.Since(lag.logged) >= followerRepeat:
+			case age >= lagWarnAfter && time.Since(lag.logged) >= lagWarnEvery:
 				lag.logged = time.Now()
 				t.log.Warn("a follower does not keep up with the log: check its link and its disk",
 					"follower", p.Node, "behind", age.Round(time.Second), "index", p.Match, "committed", committed)

@@ -11,18 +11,19 @@ import (
 	"github.com/holdfast-cluster/holdfast/scheduler"
 )
 
-// scorerNames has the names of other nodes' scorers. The leader learns them from the answers to its
-// probes, and passes them on with the next ones. So its successor knows which scorer it had.
+// scorerNames tracks which scorer each node runs. The leader learns the names from the answers to its
+// probes, and sends the voters' names with later probes. So a new leader knows which scorer the previous
+// leader used.
 type scorerNames struct {
 	core
 	leader   *leader.Loop
 	registry *scheduler.Registry
 	own      guard.Namer
 
-	mu     sync.Mutex
-	names  map[placement.NodeID]string
-	report scoring.Report // of the leader
-	told   time.Time      // when
+	mu         sync.Mutex
+	names      map[placement.NodeID]string
+	report     scoring.Report // the faults of the leader's scorer, from the last probe
+	reportedAt time.Time      // when that probe arrived
 }
 
 func (s *scorerNames) ownName() string { return s.own.Name(s.registry) }
@@ -48,11 +49,11 @@ func (s *scorerNames) replace(names map[placement.NodeID]string) {
 	s.names = names
 }
 
-// Scorers returns the name of each voter's scorer, as last heard. Voters that have not told theirs,
+// Scorers returns the name of each voter's scorer, as last heard. Voters that have not reported a name,
 // such as those with an older build, are left out.
-func (n *Node) Scorers() map[placement.NodeID]string { return n.scorers.ofVoters() }
+func (n *Node) Scorers() map[placement.NodeID]string { return n.scorers.namesOfVoters() }
 
-func (s *scorerNames) ofVoters() map[placement.NodeID]string {
+func (s *scorerNames) namesOfVoters() map[placement.NodeID]string {
 	names := map[placement.NodeID]string{}
 	for _, server := range s.consensus.Servers() {
 		if !server.Voter {
@@ -69,18 +70,18 @@ func (s *scorerNames) ofVoters() map[placement.NodeID]string {
 	return names
 }
 
-// reportLasts is how long a node shows what the leader has told it about the scorer.
-const reportLasts = 10 * time.Second
+// scorerReportTTL is how long a node shows what the leader has told it about the scorer.
+const scorerReportTTL = 10 * time.Second
 
-// hear stores the report of a probe, which is nil if nothing is wrong.
-func (s *scorerNames) hear(report *scoring.Report) {
+// storeReport stores the scorer faults that the leader's probe has reported. report is nil if there are none.
+func (s *scorerNames) storeReport(report *scoring.Report) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.report = scoring.Report{}
 	if report != nil {
 		s.report = *report
 	}
-	s.told = time.Now()
+	s.reportedAt = time.Now()
 }
 
 // ScorerReport returns what the leader has found wrong with its scorer lately.
@@ -92,7 +93,7 @@ func (s *scorerNames) faults() scoring.Report {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if time.Since(s.told) > reportLasts {
+	if time.Since(s.reportedAt) > scorerReportTTL {
 		return scoring.Report{}
 	}
 	return s.report

@@ -53,8 +53,8 @@ func (s serviceChecker) checkService(
 	return answer.Failure, err
 }
 
-// answerCheck checks the service of a node. The address is the one in this node's state, which callers
-// use too, so a peer cannot make it connect anywhere else.
+// answerCheck checks the service of a node. The address comes from the replicated state, as it does for
+// the service's clients, so a peer cannot make this node connect anywhere else.
 func (s serviceChecker) answerCheck(
 	ctx context.Context, _ transport.Identity, asked rpc.CheckRequest,
 ) (rpc.CheckAnswer, error) {

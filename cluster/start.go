@@ -25,8 +25,8 @@ func (n *Node) start(ctx context.Context, parts *group) error {
 		return err
 	}
 	n.names.Remember(dir.Names())
-	parts.opened("host names", n.names.Close)
-	n.record.ended = n.record.endedOwner(ctx, dir)
+	parts.addCloser("host names", n.names.Close)
+	n.record.ended = n.record.findEndedOwner(ctx, dir)
 	if err := n.port.Bind(); err != nil {
 		return err
 	}
@@ -41,28 +41,28 @@ func (n *Node) start(ctx context.Context, parts *group) error {
 	if err := n.consensus.Open(dir); err != nil {
 		return err
 	}
-	parts.opened("raft", n.consensus.Close)
+	parts.addCloser("raft", n.consensus.Close)
 	if err := n.cfg.checkStoredLevel(n.consensus); err != nil {
 		return err
 	}
 	if err := n.member.Open(dir); err != nil {
 		return err
 	}
-	n.external.count(0) // the silence of an external runner counts from now
+	n.external.addOpen(0) // start the timeout for an external runner's first request
 	n.disks.dir.Store(dir)
 	n.runParts(dir, parts)
 	return ctx.Err()
 }
 
-// runParts starts the parts from top to bottom. The group stops them from bottom to top, before it closes
-// what start has opened.
+// runParts starts a goroutine for each part. The group stops them in reverse order, and then closes the
+// files that [Node.start] has opened.
 func (n *Node) runParts(dir *datadir.Dir, parts *group) {
 	parts.run("raft log and state", n.consensus.Watch)
 	parts.run("own name", n.watchNames)
 	parts.run("addresses", n.consensus.Locate)
 	parts.run("membership", n.withLobby(n.member.Run))
 	parts.run("rpc", func(ctx context.Context) error {
-		return transport.ServeRPC(ctx, n.port.Accept(transport.KindRPC), n.calls().Serve)
+		return transport.ServeRPC(ctx, n.port.Accept(transport.KindRPC), n.newRPCServer().Serve)
 	})
 	parts.run("gossip", n.withLobby(n.gossip.Run))
 	parts.run("end of the lobby", n.leaveLobby)
@@ -85,7 +85,7 @@ func (n *Node) runParts(dir *datadir.Dir, parts *group) {
 	}
 	parts.run("loads of chains", n.loads.Run)
 	if n.cfg.Adapter != nil {
-		parts.run("standings", n.standings.Run)
+		parts.run("standings", n.replicaReports.Run)
 	}
 	parts.run("leadership", n.consensus.Run) // runs n.leader in each term that this node wins
 	parts.run("size of the log", n.consensus.BoundLog)
@@ -137,7 +137,7 @@ func (n *Node) openDir(parts *group) (*datadir.Dir, error) {
 	if err != nil {
 		return nil, err
 	}
-	parts.opened("data directory", func() {
+	parts.addCloser("data directory", func() {
 		dir.Volume().Stop(diskStopTimeout)
 		n.disks.contents.Stop(diskStopTimeout)
 		n.disks.leases.Stop(diskStopTimeout)
@@ -148,7 +148,8 @@ func (n *Node) openDir(parts *group) (*datadir.Dir, error) {
 	return dir, n.member.Bind(dir)
 }
 
-// watchNames follows the node's own name, and reports names that do not resolve as they should.
+// watchNames keeps resolving this node's advertised host name, and reports host names that do not resolve
+// as they should.
 func (n *Node) watchNames(ctx context.Context) error {
 	return n.names.Watch(ctx, hostnames.Config{
 		Port: n.port, Listen: n.cfg.Listen, Seeds: n.cfg.Join, Dir: n.disks.dir.Load(), Logger: n.log,
@@ -157,14 +158,14 @@ func (n *Node) watchNames(ctx context.Context) error {
 	})
 }
 
-// gossipHTTPMax is the limit of [gossip.Meta.HTTP].
+// gossipHTTPMax is the maximum length of [gossip.Meta.HTTP].
 const gossipHTTPMax = 200
 
 // gossipMeta returns the metadata that this node announces through gossip.
 func (n *Node) gossipMeta() gossip.Meta {
 	http := n.cfg.HTTP
 	if len(http) > gossipHTTPMax {
-		http = "" // nodes take it from the state
+		http = "" // other nodes read the address from the replicated state
 	}
 	return gossip.Meta{
 		ClusterID: n.member.ClusterID(), Instance: n.member.Instance(), Node: n.Address(), HTTP: http,
@@ -172,8 +173,8 @@ func (n *Node) gossipMeta() gossip.Meta {
 	}
 }
 
-// calls returns the handlers for the calls of other nodes.
-func (n *Node) calls() *rpc.Server {
+// newRPCServer returns the handlers for the calls of other nodes.
+func (n *Node) newRPCServer() *rpc.Server {
 	return &rpc.Server{
 		ClusterID: n.member.ClusterID, Calls: n.cfg.Metrics.Calls,
 		Public: map[string]rpc.Handler{
@@ -188,7 +189,7 @@ func (n *Node) calls() *rpc.Server {
 			rpc.MethodReport:    rpc.Handle(n.copies.AnswerReport),
 			rpc.MethodAwait:     rpc.Handle(n.copies.AnswerAwait),
 			rpc.MethodProbe:     rpc.Handle(n.probes.answerProbe),
-			rpc.MethodEcho:      rpc.Handle(n.echoes.answerEcho),
+			rpc.MethodEcho:      rpc.Handle(n.linkProbes.answerLinkProbe),
 			rpc.MethodTerm:      rpc.Handle(n.consensus.AnswerTerm),
 			rpc.MethodHeartbeat: rpc.Handle(n.member.AnswerHeartbeat),
 			rpc.MethodContact:   rpc.Handle(n.leader.AnswerContact),
@@ -199,7 +200,7 @@ func (n *Node) calls() *rpc.Server {
 			rpc.MethodLoad:      rpc.Handle(n.inbox.answerLoads),
 			rpc.MethodSync:      rpc.Handle(n.workers.answerSync),
 			rpc.MethodSpecs:     rpc.Handle(n.disks.answerSpecs),
-			standings.Method:    rpc.Handle(n.inbox.answerStandings),
+			standings.Method:    rpc.Handle(n.inbox.answerReplicaReports),
 			driver.RenewMethod:  answerRenewals(n.driver),
 			digest.MethodKeep:   rpc.Handle(n.digests.AnswerKeep),
 			digest.MethodSum:    rpc.Handle(n.digests.AnswerSum),

@@ -26,7 +26,8 @@ type Status struct {
 	// Behind says how far the node is behind the leader, if it is not Ready yet or has fallen
 	// behind again. It is "" while the node keeps up, or knows of nothing that it lacks.
 	Behind string
-	// CutOff says which broken channel to the leader keeps the node from serving requests, or is "".
+	// CutOff explains which broken connection to the leader (raft or RPC) keeps the node from serving
+	// requests. It is "" if both work.
 	CutOff string
 }
 
@@ -184,8 +185,8 @@ func (g gauges) run(ctx context.Context) error {
 	}
 }
 
-// showReadings returns a function that sets the gauges for this node's own measurements.
-func showReadings(m *Metrics) func(placement.Sample) {
+// newTelemetryGauges returns a function that sets the gauges for this node's own measurements.
+func newTelemetryGauges(m *Metrics) func(placement.Sample) {
 	number := func(bytes int64) float64 {
 		if bytes < 0 {
 			return math.NaN()

@@ -12,16 +12,20 @@ import (
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
-// Times of a node that is stopping.
+// Timeouts of a node that is stopping.
 const (
 	handOverTimeout = 5 * time.Second // for the leadership transfer
-	// leaderWait is how long it looks for a leader to take its vote. All other nodes may be stopping, too.
+	// leaderWait is how long a stopping voter looks for a leader that can reassign its vote. The wait is
+	// short, because all other nodes may be stopping too.
 	leaderWait       = time.Second
 	leaderCheckEvery = 20 * time.Millisecond
 )
 
-// handOverVote asks the leader to give this node's vote to a standby (docs/internals/rules.md#s16). The node may
-// never come back, and the next voter may stop before the leader has noticed.
+// handOverVote asks the leader to give this node's vote to a standby (docs/internals/rules.md#s16).
+//
+// Suppose that n1, n2 and n3 vote, and an operator retires n1 and then n2. If n1 kept its vote, n2 could
+// stop before the leader has replaced n1, and the cluster would lose its quorum although standbys are
+// running.
 func (n *Node) handOverVote() {
 	ctx, cancel := context.WithTimeout(n.killed, leader.StoppingTimeout)
 	defer cancel()
@@ -34,15 +38,16 @@ func (n *Node) handOverVote() {
 		if err == nil {
 			return
 		}
-		if !askAgain(err) || time.Since(began) > leaderWait || !wait.Sleep(ctx, leaderCheckEvery) {
+		if !isNotLeaderError(err) || time.Since(began) > leaderWait || !wait.Sleep(ctx, leaderCheckEvery) {
 			n.log.Info("cannot hand over the vote", "error", err)
 			return
 		}
 	}
 }
 
-// askAgain reports whether this node knows no leader, or has asked one whose term has ended or not yet begun.
-func askAgain(err error) bool {
+// isNotLeaderError reports whether a request failed because no leader is known, or because the receiver
+// does not lead (any more, or yet). Such a request is worth retrying.
+func isNotLeaderError(err error) bool {
 	_, here := errors.AsType[*rpc.NotLeaderError](err)
 	return here || rpc.IsLeaderless(err) || rpc.LeaderHint(err) != ""
 }
@@ -67,11 +72,11 @@ func (n *Node) hasReplacement() bool {
 	if !votes || (voters < 3 && view.Node(n.id).WhyNoVote() == "") {
 		return false
 	}
-	return standby || voters%2 == 0 // with an even number, one has just been promoted
+	return standby || voters%2 == 0 // an even count means that a standby has just been promoted
 }
 
-// handOver transfers leadership to another server, if there is one.
-func (n *Node) handOver() {
+// handOverLeadership transfers leadership to another server, if there is one.
+func (n *Node) handOverLeadership() {
 	term := n.consensus.Term()
 	if term == nil {
 		return

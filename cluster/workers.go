@@ -12,17 +12,18 @@ import (
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
-// workerRelay passes the requests of workers to the leader, and remembers how well that keeps up.
+// workerRelay passes the requests of workers to the leader, and remembers the backlog of renewals that the
+// leader reports.
 type workerRelay struct {
 	core
 	caller *transport.Caller
 	leader *leader.Loop
 
-	backlog atomic.Pointer[heardBacklog]
+	backlog atomic.Pointer[reportedBacklog]
 }
 
-// SyncWorkers sends the leader a batch of requests of workers, once (docs/internals/rules.md#w1). It is
-// for package agent.
+// SyncWorkers sends a batch of worker requests to the leader, without retrying
+// (docs/internals/rules.md#w1). It is for package agent.
 func (n *Node) SyncWorkers(ctx context.Context, batch sessions.Batch) (sessions.Answer, error) {
 	return n.workers.send(ctx, batch)
 }
@@ -49,18 +50,18 @@ func (w *workerRelay) answerSync(
 	return w.noteBacklog(w.leader.Sync(ctx, batch))
 }
 
-// backlogKept is for how long the leader's word about renewals counts.
-const backlogKept = 3 * time.Second
+// backlogValidFor is how long the backlog that the leader has last reported is used.
+const backlogValidFor = 3 * time.Second
 
-// heardBacklog is the backlog of the last answer that this node has given or got.
-type heardBacklog struct {
+// reportedBacklog is the backlog of renewals in the last answer that this node has sent or received.
+type reportedBacklog struct {
 	sessions.Backlog
 	at time.Time
 }
 
 func (w *workerRelay) noteBacklog(answer sessions.Answer, err error) (sessions.Answer, error) {
 	if err == nil {
-		w.backlog.Store(&heardBacklog{answer.Backlog, time.Now()})
+		w.backlog.Store(&reportedBacklog{answer.Backlog, time.Now()})
 	}
 	return answer, err
 }
@@ -70,14 +71,14 @@ func (w *workerRelay) noteBacklog(answer sessions.Answer, err error) (sessions.A
 func (n *Node) WorkerBacklog() sessions.Backlog { return n.workers.lastBacklog() }
 
 func (w *workerRelay) lastBacklog() sessions.Backlog {
-	if heard := w.backlog.Load(); heard != nil && time.Since(heard.at) < backlogKept {
+	if heard := w.backlog.Load(); heard != nil && time.Since(heard.at) < backlogValidFor {
 		return heard.Backlog
 	}
 	return sessions.Backlog{}
 }
 
-// WorkerLateness returns how late the renewals of workers have been for some seconds, if that keeps other
-// workers out. Only the leader knows this; other nodes return 0.
+// WorkerLateness returns how late the lease renewals of workers have been for some seconds, if the leader
+// refuses further workers for that reason. Only the leader knows this; other nodes return 0.
 func (n *Node) WorkerLateness() time.Duration { return n.leader.Workers().Late }
 
 // WhyPoolChain returns why a chain of a pool is vacant, or stays with its owner. Only the leader knows

@@ -12,7 +12,7 @@ const labelFile = "label"
 // Label identifies a content directory, wherever it is mounted.
 type Label struct {
 	ID   string `json:"id"`   // random
-	Node string `json:"node"` // that uses it
+	Node string `json:"node"` // the node that uses the directory
 }
 
 // ReadLabel returns the label of a content directory, or the zero value.
@@ -39,7 +39,7 @@ type Content struct {
 	Path  string `json:"path"` // where it was last; only for messages
 }
 
-// Content returns what was stored last, or the zero value.
+// Content returns what [Dir.SetContent] has stored, or the zero value.
 func (d *Dir) Content() (c Content, err error) {
 	_, err = readJSON(d.file(contentFile), &c)
 	return c, err

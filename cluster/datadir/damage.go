@@ -17,7 +17,7 @@ type DamageError struct {
 	Reason string // what is wrong with it
 }
 
-// Error returns what is damaged, and the least that must be given up to go on.
+// Error returns what is damaged, and the least destructive way to recover.
 func (e *DamageError) Error() string {
 	dir, name := filepath.Split(e.File)
 	var advice string
@@ -44,8 +44,8 @@ func RejoinAdvice(dir string) string {
 		"holdfast raft recover --rejoin --data-dir " + shell.Word(dir)
 }
 
-// tolerate returns nil for the damage of a file that Reset can do without, if the directory was
-// opened for that.
+// tolerate records a [DamageError] and returns nil if the directory was opened with ForReset. Otherwise it
+// returns err.
 func (d *Dir) tolerate(err error) error {
 	if damage, ok := errors.AsType[*DamageError](err); ok && d.forReset {
 		d.damaged = append(d.damaged, damage.File)

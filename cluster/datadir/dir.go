@@ -37,7 +37,7 @@ const (
 	ownerFile     = "owner"
 	contentFile   = "content-label"
 	raftDir       = "raft"
-	asidePrefix   = "raft-of-" // and an instance: its log, after a reset
+	asidePrefix   = "raft-of-" // followed by an instance: the raft files that Reset has moved aside
 
 	programFile     = "program"
 	programLockFile = "program-lock"
@@ -183,7 +183,7 @@ func (d *Dir) Sub(name string) (string, error) {
 // concurrently.
 func (d *Dir) Probe() error { return d.probe(probeFile) }
 
-// ProbeLease is like Probe, for a voter that confirms leases. It may run beside Probe.
+// ProbeLease is like Probe, for a voter that confirms leases. It may run concurrently with Probe.
 func (d *Dir) ProbeLease() error { return d.probe(leaseFile) }
 
 func (d *Dir) probe(name string) error {

@@ -1,5 +1,5 @@
-// Package datadir manages the data directory of one node: its identity, and the little state that
-// must survive a crash before raft has a log.
+// Package datadir is a part of a Holdfast node: it manages the data directory, which holds the node's
+// identity and the little state that must survive a crash before raft has a log.
 //
 //	format      version of this layout; unknown versions are refused
 //	lock        locked (flock) while a process uses the directory
@@ -24,5 +24,5 @@
 // The package requires Unix, because it uses flock and directory syncs. A Dir is safe for
 // concurrent use.
 //
-// This package is a part of a node. To run a node in your program, use package agent.
+// To run a node in your program, use package agent.
 package datadir

@@ -96,7 +96,7 @@ func (d *Dir) Reset() (aside string, err error) {
 		return "", err
 	}
 	d.instance = instance
-	if err := d.setDamagedAside(); err != nil { // only a new server may forget what they said
+	if err := d.setDamagedAside(); err != nil { // safe only now that the directory has a new instance
 		return "", fmt.Errorf("move damaged files aside: %w", err)
 	}
 	if d.nodeID == "" { // without both files, the next start binds the directory again
@@ -195,8 +195,8 @@ func (d *Dir) SetWithdrawn(numbers []string) error {
 	return d.write(withdrawnFile, string(line))
 }
 
-// Owner identifies a process that could own chains. Once another process has locked the
-// directory during the same boot of the machine, that process is known to have ended.
+// Owner identifies a process that could own chains. Once another process has locked the directory during
+// the same boot of the machine, the recorded process is known to have ended.
 type Owner struct {
 	Boot        string                `json:"boot"`
 	Incarnation placement.Incarnation `json:"incarnation"`

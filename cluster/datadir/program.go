@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 )
 
-// Program is the lock and the record of the program that an agent runs. Its supervisor has
-// them, not the agent, because the program may outlive the agent for a moment.
+// Program is the lock and the run record of the service program that an agent starts. The program's
+// supervisor process holds the lock, because the program may outlive the agent for a moment.
 type Program struct {
 	path string
 	lock *os.File

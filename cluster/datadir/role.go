@@ -8,7 +8,7 @@ type Role struct {
 	ID   string `json:"id"` // random; it changes with Kind
 }
 
-// Role returns what was stored last, or the zero value.
+// Role returns the stored role, or the zero value.
 func (d *Dir) Role() (r Role, err error) {
 	_, err = readJSON(d.file(roleFile), &r)
 	return r, err

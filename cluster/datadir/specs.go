@@ -21,8 +21,8 @@ func (d *Dir) Specs() (map[string]string, error) {
 	return lines, err
 }
 
-// SetSpec durably stores the line that describes one copy of an adapter. An empty line removes the file.
-// It must not be called concurrently.
+// SetSpec durably stores the line that describes one copy that an adapter manages. An empty line removes
+// the file. It must not be called concurrently.
 func (d *Dir) SetSpec(name, line string) error {
 	name = filepath.Join(specsDir, name)
 	if line == "" {

@@ -10,10 +10,11 @@ import (
 	"github.com/holdfast-cluster/holdfast/internal/text/shell"
 )
 
-// checkUser refuses root in the directory of a node that runs as another user, who could not read
-// the files that root writes. Other users are stopped by the permissions of the files.
+// checkUser returns an error if this process runs as root, but the node runs as another user, who could
+// not read the files that root writes. Other users are stopped by the permissions of the files.
 //
-// The files tell who runs the node, not the directory: root may have been given a user's directory.
+// The owner of the files shows who runs the node. The owner of the directory does not, because a node that
+// runs as root may have been given a user's directory.
 func checkUser(dir string) error {
 	const root = 0
 	if os.Geteuid() != root {
@@ -23,7 +24,7 @@ func checkUser(dir string) error {
 	if err != nil {
 		owner, err = diskerr.Owner(filepath.Join(dir, formatFile))
 	}
-	if err != nil || owner == root || givesFilesTo(dir, owner) {
+	if err != nil || owner == root || createsFilesAs(dir, owner) {
 		return nil //nolint:nilerr // a new directory, or one that cannot be opened anyway
 	}
 	name := diskerr.User(owner)
@@ -36,9 +37,9 @@ func checkUser(dir string) error {
 		dir, name, shell.Word(sudo), shell.Path(dir))
 }
 
-// givesFilesTo reports whether the files that this process creates in dir belong to that user, as
+// createsFilesAs reports whether the files that this process creates in dir belong to that user, as
 // on NFS with root_squash.
-func givesFilesTo(dir string, user int) bool {
+func createsFilesAs(dir string, user int) bool {
 	f, err := os.CreateTemp(dir, ".tmp-user-")
 	if err != nil {
 		return false

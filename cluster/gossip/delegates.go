@@ -25,10 +25,10 @@ func (d delegates) NodeMeta(int) []byte {
 // NotifyMsg handles a broadcast message.
 func (d delegates) NotifyMsg(message []byte) { d.g.cfg.Piggyback.Receive(message) }
 
-// GetBroadcasts returns messages that fit into the free space of a packet. A packet that has no other
-// content and gets none is not sent, and the messages travel with the next probes.
+// GetBroadcasts returns messages that fit into the free space of a packet. For an otherwise empty packet
+// it usually returns none. memberlist then skips the packet, and the messages travel with later probes.
 func (d delegates) GetBroadcasts(overhead, limit int) [][]byte {
-	if !d.g.fills(limit, d.g.queue.NumQueued()) {
+	if !d.g.shouldFill(limit, d.g.queue.NumQueued()) {
 		return nil
 	}
 	return d.g.queue.GetBroadcasts(overhead, limit)
@@ -45,7 +45,7 @@ func (d delegates) MergeRemoteState(state []byte, _ bool) {
 // AckPayload returns the payload of the answer to a probe.
 func (d delegates) AckPayload() []byte { return d.g.cfg.Piggyback.PingPayload() }
 
-// NotifyPingComplete handles the payload of such an answer.
+// NotifyPingComplete handles the payload of the answer to a probe.
 func (d delegates) NotifyPingComplete(n *memberlist.Node, rtt time.Duration, payload []byte) {
 	d.g.cfg.Piggyback.PingDone(n.Name, rtt, payload)
 }
@@ -103,7 +103,7 @@ func (d delegates) check(n *memberlist.Node) error {
 
 // warnOnce logs a warning that would otherwise be repeated with every packet.
 func (d delegates) warnOnce(about, text string) {
-	if d.g.isNews(about, text) {
+	if d.g.shouldLog(about, text) {
 		d.g.cfg.Logger.Warn(text, "node", about)
 	}
 }
@@ -111,9 +111,9 @@ func (d delegates) warnOnce(about, text string) {
 // loggedMax limits the map of logged warnings.
 const loggedMax = 1024
 
-// isNews reports whether a warning should be logged: it differs from the last one about
+// shouldLog reports whether a warning should be logged: it differs from the last one about
 // the subject, and the log budget allows it.
-func (g *Gossip) isNews(about, text string) bool {
+func (g *Gossip) shouldLog(about, text string) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.logged[about] == text {
@@ -131,7 +131,7 @@ func (g *Gossip) isNews(about, text string) bool {
 	return true
 }
 
-// record copies memberlist's data about a node, which must not be kept.
+// record copies memberlist's data about a node, because the pointer must not be kept after the callback.
 func (d delegates) record(n *memberlist.Node, alive bool) {
 	meta, hash, err := decodeMeta(n.Meta)
 	if err != nil {

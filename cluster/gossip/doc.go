@@ -1,6 +1,6 @@
-// Package gossip tracks which other nodes exist, where they are, and whether they are alive. It
-// runs hashicorp/memberlist over the node port. A new node first gossips in a memberlist for nodes
-// without a cluster, the lobby, to find the nodes that it can bootstrap with or join.
+// Package gossip is a part of a Holdfast node: it tracks which other nodes exist, where they are, and
+// whether they are alive. It runs hashicorp/memberlist over the node port. A new node first gossips in a
+// memberlist for nodes without a cluster, the lobby, to find the nodes that it can bootstrap with or join.
 //
 // Gossip is evidence, not a decision: a member that is not alive here may have failed or
 // left. The package adds two things to memberlist: a loop that contacts missing nodes
@@ -13,5 +13,5 @@
 // flag; this package never calls memberlist with its own lock held. After Run returns,
 // memberlist's last goroutines end within Timing.Stream.
 //
-// This package is a part of a node. To run a node in your program, use package agent.
+// To run a node in your program, use package agent.
 package gossip

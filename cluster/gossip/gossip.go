@@ -35,8 +35,8 @@ type Config struct {
 	// Known returns the addresses of the cluster's nodes according to the
 	// replicated state. It must not block. May be nil.
 	Known func() []string
-	// Own returns the address to gossip, and a channel that is closed when it changes. Gossip waits
-	// while it is invalid. nil = the advertised address, which must resolve at the start.
+	// Own returns the address to gossip, and a channel that is closed when it changes. Gossip does not start
+	// while the address is invalid. nil = the advertised address, which must resolve at the start.
 	Own func() (netip.AddrPort, <-chan struct{})
 	// Piggyback sends additional data with the gossip. May be nil.
 	Piggyback Piggyback
@@ -54,7 +54,7 @@ type Timing struct {
 	PushPull      time.Duration // interval of full exchanges
 	Stream        time.Duration // limit of one stream exchange
 	Reclaim       time.Duration // after this time, a dead node's name may be used at another address
-	Rejoin        time.Duration // interval between attempts to contact missing nodes, plus up to half of it
+	Rejoin        time.Duration // between attempts to contact missing nodes; jitter adds up to half
 	SuspicionMult int           // how long a suspect has to refute, in probe intervals
 }
 
@@ -94,28 +94,28 @@ type Member struct {
 
 // Gossip maintains one node's view of the members.
 type Gossip struct {
-	cfg        Config
-	queue      memberlist.TransmitLimitedQueue
-	aliveCount atomic.Int64  // live members
-	changed    chan struct{} // size 1
-	dirty      chan struct{} // size 1: meta changed
-	moved      chan struct{} // size 1: a member with a claim has died
-	budget     logBudget
-	list       atomic.Pointer[memberlist.Memberlist] // nil while none runs
-	packets    atomic.Uint64                         // received
-	found      *lobby.Lobby                          // nil unless this is the gossip of a node that waits in the lobby
-	resolved   map[string][]string                   // the last addresses of each name; only rejoin uses it
-	lobbyName  string                                // of this process in the lobby
+	cfg         Config
+	queue       memberlist.TransmitLimitedQueue
+	aliveCount  atomic.Int64  // live members
+	changed     chan struct{} // size 1
+	metaChanged chan struct{} // size 1: meta changed
+	moved       chan struct{} // size 1: a member that has a new address is dead at its old one
+	budget      logBudget
+	list        atomic.Pointer[memberlist.Memberlist] // nil while none runs
+	packets     atomic.Uint64                         // number of packets received
+	found       *lobby.Lobby                          // gets the discovered nodes; nil except in the lobby's Gossip
+	resolved    map[string][]string                   // the last addresses of each name; only rejoin uses it
+	lobbyName   string                                // the random member name that this process has in the lobby
 
-	mu      sync.Mutex // never held while memberlist is called
-	started bool
-	meta    []byte
-	cluster ClusterHash
-	members map[string]Member
-	claims  map[string]claim  // by node id
-	logged  map[string]string // last text logged, by address or node
-	freeMax int               // the most free bytes that a packet has had
-	prompt  int               // how many more packets are sent for the last message about this node
+	mu             sync.Mutex // never held while memberlist is called
+	started        bool
+	meta           []byte
+	cluster        ClusterHash
+	members        map[string]Member
+	claims         map[string]addressClaim // by node id
+	logged         map[string]string       // last text logged, by address or node
+	freeMax        int                     // the most free bytes seen in a packet, which means an empty packet
+	ownPacketsLeft int                     // extra packets still to send for this node's latest broadcast
 }
 
 // New checks the configuration and returns a Gossip that is not running.
@@ -131,12 +131,12 @@ func New(cfg Config) (*Gossip, error) {
 		cfg.Known = func() []string { return nil }
 	}
 	if cfg.Piggyback == nil {
-		cfg.Piggyback = none{}
+		cfg.Piggyback = noPiggyback{}
 	}
 	g := &Gossip{
-		cfg: cfg, changed: make(chan struct{}, 1), dirty: make(chan struct{}, 1), moved: make(chan struct{}, 1),
+		cfg: cfg, changed: make(chan struct{}, 1), metaChanged: make(chan struct{}, 1), moved: make(chan struct{}, 1),
 		meta: meta, cluster: HashCluster(cfg.Meta.ClusterID), lobbyName: rand.Text(),
-		members: map[string]Member{}, claims: map[string]claim{}, logged: map[string]string{},
+		members: map[string]Member{}, claims: map[string]addressClaim{}, logged: map[string]string{},
 	}
 	g.queue.NumNodes = func() int { return int(g.aliveCount.Load()) }
 	g.queue.RetransmitMult = retransmitMult
@@ -160,7 +160,7 @@ func (g *Gossip) Run(ctx context.Context) error {
 	return g.run(ctx)
 }
 
-// run starts a memberlist for each address that this node has, until ctx ends.
+// run runs a memberlist until ctx ends, and replaces it whenever this node's address changes.
 func (g *Gossip) run(ctx context.Context) error {
 	for {
 		own, changed, err := g.ownAddress(ctx)
@@ -172,7 +172,7 @@ func (g *Gossip) run(ctx context.Context) error {
 		}
 		select {
 		case <-changed:
-			g.loseAll()
+			g.markAllDead()
 		case <-ctx.Done():
 			return nil
 		}
@@ -185,7 +185,7 @@ func (g *Gossip) sendUpdates(ctx context.Context, list *memberlist.Memberlist) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-g.dirty:
+		case <-g.metaChanged:
 			if err := list.UpdateNode(g.cfg.Timing.PushPull); err != nil {
 				g.cfg.Logger.Debug("cannot send own metadata yet", "error", err)
 			}
@@ -204,7 +204,7 @@ func (g *Gossip) UpdateMeta(meta Meta) error {
 	g.meta = b
 	g.cluster = HashCluster(meta.ClusterID)
 	g.mu.Unlock()
-	chans.Signal(g.dirty)
+	chans.Signal(g.metaChanged)
 	return nil
 }
 
@@ -238,7 +238,7 @@ func (g *Gossip) listConfig(wire *wire) *memberlist.Config {
 		c.Keyring = g.cfg.Keys.ring
 	}
 	if g.found != nil {
-		c.GossipToTheDeadTime = 0 // see missing
+		c.GossipToTheDeadTime = 0 // an unrelated node may have a dead node's address by now
 	}
 	c.EnableCompression = false
 	c.MsgpackUseNewTimeFormat = true

@@ -7,8 +7,8 @@ package gossip
 // clusters would carry suspicions about one cluster's n1 to the other's n1. So the lobby has a label of its own, which
 // memberlist checks in every packet and stream, and its nodes have random names.
 //
-// A member keeps a second, passive memberlist for the lobby. That one answers the streams of new nodes with a list of
-// members. It takes in no node, and sends nothing unasked.
+// A member keeps a second, passive memberlist for the lobby. This memberlist answers the streams of new
+// nodes with a list of members. It tracks no other node, and sends nothing unasked.
 
 import (
 	"context"
@@ -29,7 +29,7 @@ const roleJoiner Role = 3
 // listedMax is how many members one member lists for a new node.
 const listedMax = 16
 
-// lobbyLabel returns the label of a cluster's lobby. The name of the cluster may be as long as a label.
+// lobbyLabel returns the label of a cluster's lobby. It hashes the cluster's name, which alone may fill a label.
 func lobbyLabel(cluster string) string { return fmt.Sprintf("lobby %x", HashCluster(cluster)) }
 
 // newLobby returns this node's gossip in the lobby. It logs nothing, because the membership explains what each seed
@@ -66,7 +66,7 @@ func (g *Gossip) waitInLobby(ctx context.Context, found *lobby.Lobby) error {
 		select {
 		case err := <-ended:
 			return err
-		case <-g.dirty:
+		case <-g.metaChanged:
 		case <-waiting.changed:
 			peers := waiting.peers(func(m Member) bool { return m.Alive && m.Role != roleJoiner })
 			found.SetPeers(peers)
@@ -97,8 +97,8 @@ func (g *Gossip) peers(keep func(Member) bool) []lobby.Peer {
 	return peers
 }
 
-// answerLobby starts the passive memberlist of a member. It gets its streams from the member's wire.
-func (g *Gossip) answerLobby(members *wire) (*memberlist.Memberlist, error) {
+// startPassiveLobby starts the passive memberlist of a member. It gets its streams from the member's wire.
+func (g *Gossip) startPassiveLobby(members *wire) (*memberlist.Memberlist, error) {
 	passive, err := g.newLobby(Server, listSender{members: g})
 	if err != nil {
 		return nil, err
@@ -125,7 +125,7 @@ func (name onlyNode) NotifyAlive(n *memberlist.Node) error {
 
 // listSender adds some of the live members to each full exchange.
 type listSender struct {
-	none
+	noPiggyback
 	members *Gossip
 }
 
@@ -138,7 +138,7 @@ func (s listSender) State() []byte {
 
 // listReceiver records what a listSender has sent.
 type listReceiver struct {
-	none
+	noPiggyback
 	found *lobby.Lobby
 }
 

@@ -9,9 +9,9 @@ import (
 // atOnce is the shortest Timing.Reclaim. memberlist takes 0 for never.
 const atOnce = time.Nanosecond
 
-// claim is a second address under which a member has appeared. memberlist ignores it until it has
+// addressClaim is a second address under which a member has appeared. memberlist ignores it until it has
 // declared the first one dead.
-type claim struct {
+type addressClaim struct {
 	address string
 	since   time.Time
 }
@@ -28,14 +28,14 @@ func (g *Gossip) noteClaim(existing, other *memberlist.Node) (moved bool) {
 	defer g.mu.Unlock()
 	c := g.claims[other.Name]
 	if c.address != hostPort(other) {
-		c = claim{hostPort(other), time.Now()}
+		c = addressClaim{hostPort(other), time.Now()}
 		g.claims[other.Name] = c
 	}
-	const longestSuspicion = 6 // times the shortest: memberlist's SuspicionMaxTimeoutMult
+	const longestSuspicion = 6 // memberlist's SuspicionMaxTimeoutMult
 	return time.Since(c.since) < longestSuspicion*time.Duration(g.cfg.Timing.SuspicionMult)*g.cfg.Timing.Probe
 }
 
-// takeClaims returns the second addresses of members that are dead at their first, and forgets them.
+// takeClaims returns and forgets the new addresses of members that have been declared dead at their old address.
 func (g *Gossip) takeClaims() []string {
 	g.mu.Lock()
 	defer g.mu.Unlock()

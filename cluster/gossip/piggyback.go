@@ -28,26 +28,27 @@ type Piggyback interface {
 // thirty.
 const retransmitMult = 4
 
-// Each packet wakes its receiver, which costs more than its bytes do. So messages get packets of
-// their own only in two cases.
+// Waking the receiver of a packet costs more than the packet's bytes. So broadcasts normally travel in
+// packets that are sent anyway, and get packets of their own only in these two cases.
 const (
-	promptPackets = 3  // for a message about this node, so that it starts to spread at once
-	crowdedFrom   = 16 // waiting messages; so many samples of telemetry fill most of a packet
+	ownPacketsMax      = 3  // extra packets for a message about this node, so that it spreads at once
+	fullPacketMessages = 16 // this many queued telemetry samples fill most of a packet
 )
 
-// fills reports whether a packet with so many free bytes gets some of the waiting messages.
-func (g *Gossip) fills(free, waiting int) bool {
+// shouldFill reports whether to add queued broadcasts to a packet, given the packet's free bytes and the
+// length of the queue. It also counts down the extra packets for this node's own broadcast.
+func (g *Gossip) shouldFill(free, waiting int) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if free < g.freeMax {
-		return true // it has other content, so it is sent anyway
+		return true // the packet has other content, so it is sent anyway
 	}
 	g.freeMax = free
-	if g.prompt > 0 {
-		g.prompt--
+	if g.ownPacketsLeft > 0 {
+		g.ownPacketsLeft--
 		return true
 	}
-	return waiting >= crowdedFrom
+	return waiting >= fullPacketMessages
 }
 
 // Broadcast sends a message to the other nodes in the free space of probes and gossip packets. It
@@ -59,7 +60,7 @@ func (g *Gossip) Broadcast(about string, message func() []byte) {
 	if about == g.cfg.NodeID {
 		g.mu.Lock()
 		defer g.mu.Unlock()
-		g.prompt = min(promptPackets, int(g.aliveCount.Load())-1)
+		g.ownPacketsLeft = min(ownPacketsMax, int(g.aliveCount.Load())-1)
 	}
 }
 
@@ -81,20 +82,20 @@ func (b broadcast) Invalidates(memberlist.Broadcast) bool { return false }
 // Finished does nothing.
 func (b broadcast) Finished() {}
 
-// none is an empty Piggyback.
-type none struct{}
+// noPiggyback is an empty Piggyback.
+type noPiggyback struct{}
 
 // Receive does nothing.
-func (none) Receive([]byte) {}
+func (noPiggyback) Receive([]byte) {}
 
 // State returns nil.
-func (none) State() []byte { return nil }
+func (noPiggyback) State() []byte { return nil }
 
 // MergeState does nothing.
-func (none) MergeState([]byte) {}
+func (noPiggyback) MergeState([]byte) {}
 
 // PingPayload returns nil.
-func (none) PingPayload() []byte { return nil }
+func (noPiggyback) PingPayload() []byte { return nil }
 
 // PingDone does nothing.
-func (none) PingDone(string, time.Duration, []byte) {}
+func (noPiggyback) PingDone(string, time.Duration, []byte) {}

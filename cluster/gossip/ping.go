@@ -2,17 +2,18 @@ package gossip
 
 import "context"
 
-// Ping reports whether a node answers one packet in time. address is used unless gossip hears the node.
+// Ping reports whether a node answers one packet in time. It uses the node's gossiped address if the node
+// is alive, and the given address otherwise.
 func (g *Gossip) Ping(ctx context.Context, node, address string) bool {
 	list := g.list.Load()
 	if list == nil {
 		return false
 	}
 	if m := g.member(node); m.Alive {
-		address = m.Gossip // it needs no DNS
+		address = m.Gossip // an IP address, which needs no DNS lookup
 	}
 	answered := make(chan bool, 1)
-	go func() { // memberlist cannot cancel it, but gives up after ProbeTimeout
+	go func() { // memberlist cannot cancel a ping, but gives up after ProbeTimeout
 		_, err := list.Ping(node, packetAddress(address))
 		answered <- err == nil
 	}()

@@ -23,8 +23,8 @@ func (k *Keys) Prove(subject string) [][]byte {
 	return macs
 }
 
-// Accepts reports whether this node can gossip with one whose [Keys.Prove] has returned macs: each has
-// the key with which the other encrypts, or neither has a key.
+// Accepts reports whether this node can gossip with a peer whose [Keys.Prove] has returned macs. That is
+// so if each node has the key with which the other encrypts, or if neither has a key.
 func (k *Keys) Accepts(subject string, macs [][]byte) bool {
 	own := k.Prove(subject)
 	if len(own) == 0 || len(macs) == 0 {

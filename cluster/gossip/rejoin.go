@@ -26,7 +26,7 @@ const refreshesMax = 8
 // address is dead.
 func (g *Gossip) rejoin(ctx context.Context, list *memberlist.Memberlist, wire *wire) {
 	for ctx.Err() == nil {
-		missing := g.missing(ctx, wire.own.String())
+		missing := g.missingAddresses(ctx, wire.own.String())
 		rand.Shuffle(len(missing), func(i, j int) { missing[i], missing[j] = missing[j], missing[i] })
 		missing = append(g.takeClaims(), missing...)
 		var tries sync.WaitGroup
@@ -37,9 +37,9 @@ func (g *Gossip) rejoin(ctx context.Context, list *memberlist.Memberlist, wire *
 		if g.found != nil {
 			g.found.SetTried()
 		}
-		g.forget(time.Now())
+		g.forgetDeadMembers(time.Now())
 		pause := g.cfg.Timing.Rejoin + rand.N(g.cfg.Timing.Rejoin/2+1)
-		if len(g.alive()) < 2 {
+		if len(g.aliveAddresses()) < 2 {
 			pause /= 4 // retry sooner while alone
 		}
 		select {
@@ -58,13 +58,13 @@ func (g *Gossip) join(ctx context.Context, list *memberlist.Memberlist, address 
 	switch {
 	case ctx.Err() != nil:
 	case err != nil && isOtherCluster(err.Error()):
-		if g.isNews(address, "other cluster") {
+		if g.shouldLog(address, "other cluster") {
 			g.cfg.Logger.Warn("the address belongs to another cluster: check --cluster and --join", "address", address, "error", oneLine(err))
 		}
-	case err != nil && g.isNews(address, err.Error()):
+	case err != nil && g.shouldLog(address, err.Error()):
 		g.cfg.Logger.Info("cannot join yet, retrying", "address", address, "error", oneLine(err))
 	case err == nil:
-		g.isNews(address, "")
+		g.shouldLog(address, "")
 		g.cfg.Logger.Debug("joined", "address", address)
 	}
 }
@@ -89,24 +89,25 @@ func oneLine(err error) string {
 	return strings.Join(texts, "; ")
 }
 
-// missing returns the addresses (ip:port) of seeds, known nodes and former members that
+// missingAddresses returns the addresses (ip:port) of seeds, known nodes and former members that
 // do not belong to a live member.
-func (g *Gossip) missing(ctx context.Context, own string) []string {
+func (g *Gossip) missingAddresses(ctx context.Context, own string) []string {
 	wanted := append(slices.Clone(g.cfg.Seeds), g.cfg.Known()...)
 	for _, m := range g.Members() {
-		// A stranger may have the address by now, and a node without a cluster id could not tell.
+		// In the lobby, dead nodes are not contacted again. An unrelated node may have the address by now, and a
+		// node without a cluster id could not tell.
 		if !m.Alive && g.found == nil {
 			wanted = append(wanted, m.Gossip)
 		}
 	}
 	slices.Sort(wanted)
-	living := g.alive()
+	living := g.aliveAddresses()
 	var missing []string
 	for _, name := range g.namesToResolve(slices.Compact(wanted), living) {
 		addresses, err := g.cfg.Network.Resolve(ctx, name)
 		g.resolved[name] = addresses
 		if err != nil {
-			if ctx.Err() == nil && g.isNews(name, err.Error()) {
+			if ctx.Err() == nil && g.shouldLog(name, err.Error()) {
 				g.cfg.Logger.Info("cannot resolve the address, retrying", "address", name, "error", err)
 			}
 			continue
@@ -148,8 +149,8 @@ func (g *Gossip) namesToResolve(wanted []string, living map[string]bool) []strin
 	return append(due, live[:min(len(live), refreshesMax)]...)
 }
 
-// alive returns the addresses of live members, including this node.
-func (g *Gossip) alive() map[string]bool {
+// aliveAddresses returns the addresses of live members, including this node.
+func (g *Gossip) aliveAddresses() map[string]bool {
 	living := map[string]bool{}
 	for _, m := range g.Members() {
 		if m.Alive {
@@ -159,8 +160,8 @@ func (g *Gossip) alive() map[string]bool {
 	return living
 }
 
-// forget removes members that have not been alive for forgetAfter.
-func (g *Gossip) forget(now time.Time) {
+// forgetDeadMembers removes members that have not been alive for forgetAfter.
+func (g *Gossip) forgetDeadMembers(now time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for id, m := range g.members {

@@ -18,7 +18,7 @@ func TestFewLookupsOfLiveMembers(t *testing.T) {
 		set(names[i], fmt.Sprint("address", i), true)
 	}
 	round := func() []string {
-		due := g.namesToResolve(names, g.alive())
+		due := g.namesToResolve(names, g.aliveAddresses())
 		for _, name := range due {
 			g.resolved[name] = []string{g.members[name].Gossip}
 		}

@@ -31,7 +31,7 @@ type wire struct {
 	streams chan net.Conn
 	end     context.CancelFunc
 	running sync.WaitGroup
-	lobby   *wire // of a member: it gets the streams of new nodes; may be nil
+	lobby   *wire // on a member, receives the streams of nodes without a cluster; may be nil
 
 	mu       sync.Mutex
 	conns    map[net.Conn]bool // open streams in use by memberlist
@@ -78,7 +78,7 @@ func (w *wire) receive(socket net.PacketConn, received *atomic.Uint64) {
 			continue
 		}
 		if w.isForLobby(buffer[:n]) {
-			continue // its sender then probes this member with a stream
+			continue // the sender falls back to a TCP probe
 		}
 		received.Add(1)
 		if w.cfg.Keys == nil && isCompressed(buffer[:n]) {
@@ -92,7 +92,7 @@ func (w *wire) receive(socket net.PacketConn, received *atomic.Uint64) {
 	}
 }
 
-// isForLobby reports whether a member has received the packet of a new node.
+// isForLobby reports whether a member has received the packet of a node that is not in a cluster yet.
 func (w *wire) isForLobby(packet []byte) bool {
 	_, label, _ := memberlist.RemoveLabelHeaderFromPacket(packet) // memberlist reports an invalid header
 	return w.lobby != nil && label == w.lobby.cfg.Cluster

@@ -63,8 +63,8 @@ func frame(s span, data []byte) []byte {
 
 var errDamaged = errors.New("damaged history")
 
-// parse reads a header. The returned block has no position yet.
-func parse(data []byte) (*block, error) {
+// parseHeader reads a header. The returned block has no position yet.
+func parseHeader(data []byte) (*block, error) {
 	var h header
 	if len(data) < headerBytes {
 		return nil, errDamaged
@@ -125,7 +125,7 @@ func (s *Store) append(data []byte) (*block, error) {
 	if _, err := f.WriteAt(data, f.size); err != nil {
 		return nil, errors.Join(err, f.Truncate(f.size)) // what remains is overwritten by the next block
 	}
-	b, err := parse(data)
+	b, err := parseHeader(data)
 	if err != nil {
 		return nil, err
 	}
@@ -151,8 +151,8 @@ func (s *Store) newFile() error {
 	return datadir.SyncDir(s.dir)
 }
 
-// evict deletes the files with the oldest entries while all files are too large.
-func (s *Store) evict() {
+// deleteOldestFiles deletes the files with the oldest entries while the total size exceeds the limit.
+func (s *Store) deleteOldestFiles() {
 	for s.size() > s.cfg.SizeMax && len(s.files) > 1 {
 		s.mu.Lock()
 		var oldest *file
@@ -171,7 +171,7 @@ func (s *Store) evict() {
 		s.full = true
 		s.mu.Unlock()
 		s.files = slices.DeleteFunc(s.files, func(f *file) bool { return f == oldest })
-		s.report(errors.Join(os.Remove(oldest.Name()), oldest.Close()))
+		s.logWriteResult(errors.Join(os.Remove(oldest.Name()), oldest.Close()))
 	}
 }
 
@@ -219,7 +219,7 @@ func (s *Store) Open(dir string) error {
 	return nil
 }
 
-// compare orders blocks by the log.
+// compare orders blocks by log index.
 func compare(a, b *block) int {
 	return cmp.Or(cmp.Compare(a.Until, b.Until), cmp.Compare(a.After, b.After))
 }
@@ -236,7 +236,7 @@ func (s *Store) scan(f *file, newest bool) (blocks []*block, err error) {
 		if _, err := f.ReadAt(head, f.size); err != nil && !errors.Is(err, io.EOF) {
 			return nil, err
 		}
-		b, err := parse(head)
+		b, err := parseHeader(head)
 		if err == nil {
 			b.file, b.at = f, f.size+int64(headerBytes)
 			if b.at+int64(b.size) > info.Size() {
@@ -255,13 +255,13 @@ func (s *Store) scan(f *file, newest bool) (blocks []*block, err error) {
 	return blocks, nil
 }
 
-// errHangs says that the disk has not answered within writeMax.
+// errHangs says that the disk has not answered within writeTimeout.
 var errHangs = errors.New("a write hangs; the files stay open until it ends")
 
 // Close closes the files. If a write hangs, they stay open until it ends.
 func (s *Store) Close() error {
 	failed := make(chan error, 1)
-	if !s.attempt(func() {
+	if !s.withWriteLock(func() {
 		var errs []error
 		for _, f := range s.files {
 			errs = append(errs, f.Close())

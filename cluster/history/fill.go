@@ -12,7 +12,7 @@ import (
 // Missed returns a channel that receives when there may be a new gap.
 func (s *Store) Missed() <-chan struct{} { return s.missed }
 
-// Block returns the encoded block with the entry of that index, or nil.
+// Block returns the encoded block that contains the given log index, or nil.
 func (s *Store) Block(index uint64) ([]byte, error) {
 	s.mu.Lock()
 	i := slices.IndexFunc(s.blocks, func(b *block) bool { return b.After < index && index <= b.Until })
@@ -82,8 +82,8 @@ func (s *Store) gaps() []fsm.Gap {
 	return all
 }
 
-// Stats returns the bytes on disk, the oldest moment (zero without entries), and the
-// number of gaps that other nodes could fill.
+// Stats returns the bytes on disk, the time of the oldest entry (zero without entries), and the number of
+// gaps that other nodes could fill.
 func (s *Store) Stats() (bytes int64, began time.Time, gaps int) {
 	s.mu.Lock()
 	for _, b := range s.blocks {
@@ -101,7 +101,7 @@ func (s *Store) Stats() (bytes int64, began time.Time, gaps int) {
 // insert adds a block of another node that has the entry of that index. It returns nil if
 // there is no room.
 func (s *Store) insert(data []byte, index uint64) (*block, error) {
-	b, err := parse(data)
+	b, err := parseHeader(data)
 	if err != nil || len(data) != headerBytes+b.size || b.After >= index || index > b.Until {
 		return nil, fmt.Errorf("%w: the answer is not the block of entry %d", errDamaged, index)
 	}
@@ -109,7 +109,7 @@ func (s *Store) insert(data []byte, index uint64) (*block, error) {
 		return nil, err
 	}
 	var added *block
-	if !s.attempt(func() { added, err = s.insertBlock(data) }) {
+	if !s.withWriteLock(func() { added, err = s.insertBlock(data) }) {
 		return nil, errHangs
 	}
 	return added, err
@@ -126,7 +126,7 @@ func (s *Store) insertBlock(data []byte) (*block, error) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.seal() // the block may go further than this node's state, and so behind the last one
+	s.seal() // the fetched block may sort after the open one, and only the last block may be open
 	at, _ := slices.BinarySearchFunc(s.blocks, b, compare)
 	s.blocks = slices.Insert(slices.Clone(s.blocks), at, b)
 	return b, nil

@@ -21,11 +21,11 @@ const SizeDefault = 1 << 30
 const (
 	blockChanges = 1024 // changes after which a block is written
 	queueMax     = 64   // blocks that wait for a slow disk; more are dropped
-	filesPerSize = 16   // files are deleted as a whole, so each has this part of the limit
+	filesPerSize = 16   // files are deleted as a whole, so each holds this fraction of SizeMax
 
-	// writeMax is how long anybody waits for the disk. It may hang, and that must not keep the
+	// writeTimeout is how long anybody waits for the disk. It may hang, and that must not keep the
 	// node from stopping.
-	writeMax = 5 * time.Second
+	writeTimeout = 5 * time.Second
 )
 
 // Config configures a Store.
@@ -47,7 +47,7 @@ type Store struct {
 	until  uint64   // index of the last entry that was added
 	full   bool     // old blocks have been deleted
 
-	// The fields below belong to the holder of writing.
+	// The semaphore s.writing guards the fields below.
 	dir     string
 	files   []*file // oldest first; the last one is written to
 	failing bool    // the last write failed
@@ -62,7 +62,7 @@ type span struct {
 	Kinds          fsm.Changed
 }
 
-// block is a part of the history. Until it is written, it has its entries.
+// block is a run of consecutive history entries. They stay in memory until the block is written.
 type block struct {
 	span
 	entries []*fsm.Entry
@@ -145,27 +145,27 @@ func (s *Store) Run(ctx context.Context) error {
 			s.Sync()
 			return nil
 		case <-s.work:
-			s.attempt(s.writeAll)
+			s.withWriteLock(s.writeAll)
 		}
 	}
 }
 
 // Sync returns when everything added before is on disk, or cannot be written.
 func (s *Store) Sync() {
-	s.attempt(func() {
+	s.withWriteLock(func() {
 		s.mu.Lock()
 		s.seal()
 		s.mu.Unlock()
 		s.writeAll()
 		if n := len(s.files); n > 0 {
-			s.report(s.files[n-1].Sync())
+			s.logWriteResult(s.files[n-1].Sync())
 		}
 	})
 }
 
-// attempt calls write while nobody else writes. It returns false if that takes longer than
-// writeMax; write then goes on.
-func (s *Store) attempt(write func()) bool {
+// withWriteLock calls write with exclusive access to the files. It returns false if that takes longer than
+// writeTimeout; the call then continues in the background.
+func (s *Store) withWriteLock(write func()) bool {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -173,7 +173,7 @@ func (s *Store) attempt(write func()) bool {
 		defer func() { <-s.writing }()
 		write()
 	}()
-	timer := time.NewTimer(writeMax)
+	timer := time.NewTimer(writeTimeout)
 	defer timer.Stop()
 	select {
 	case <-done:
@@ -195,7 +195,7 @@ func (s *Store) writeAll() {
 		b := s.blocks[i]
 		s.mu.Unlock()
 		written, err := s.write(b)
-		s.report(err)
+		s.logWriteResult(err)
 		s.mu.Lock()
 		i = slices.Index(s.blocks, b)
 		if err != nil {
@@ -205,12 +205,12 @@ func (s *Store) writeAll() {
 			s.blocks[i] = written
 		}
 		s.mu.Unlock()
-		s.evict()
+		s.deleteOldestFiles()
 	}
 }
 
-// report logs the first of several failures, and the end of them.
-func (s *Store) report(err error) {
+// logWriteResult logs when writes begin to fail, and when they succeed again.
+func (s *Store) logWriteResult(err error) {
 	switch {
 	case err != nil && !s.failing:
 		s.cfg.Logger.Warn("cannot write the history: decisions and acts of this time may be missing from answers of this node", "error", err)
@@ -220,7 +220,7 @@ func (s *Store) report(err error) {
 	s.failing = err != nil
 }
 
-// Walk passes the selected entries and the gaps between them, newest first.
+// Walk calls the callbacks of w with the selected entries and the gaps between them, newest first.
 func (s *Store) Walk(w fsm.Walk) {
 	s.mu.Lock()
 	blocks := slices.Clone(s.blocks)
@@ -233,9 +233,9 @@ func (s *Store) Walk(w fsm.Walk) {
 	for i := len(blocks) - 1; i >= 0; i-- {
 		b := blocks[i]
 		if b.After >= newer.After {
-			continue // a newer block has all of it
+			continue // a newer block covers all entries of this one
 		}
-		if i < len(blocks)-1 && (b.Until < newer.After || b.Lineage != newer.Lineage) && !w.Gap(between(b, newer)) {
+		if i < len(blocks)-1 && (b.Until < newer.After || b.Lineage != newer.Lineage) && !w.Gap(gapBetween(b, newer)) {
 			return
 		}
 		if !w.Since.IsZero() && b.Last <= w.Since.UnixMilli() {
@@ -247,7 +247,7 @@ func (s *Store) Walk(w fsm.Walk) {
 				s.cfg.Logger.Warn("a block of the history is damaged", "error", err)
 				start := block{span: span{Until: b.After, Revision: b.Base, Last: b.First}}
 				end := block{span: span{After: b.Until, Base: b.Revision, First: b.Last}}
-				if !w.Gap(between(&start, &end)) {
+				if !w.Gap(gapBetween(&start, &end)) {
 					return
 				}
 			}
@@ -260,12 +260,12 @@ func (s *Store) Walk(w fsm.Walk) {
 		newer = b
 	}
 	if newer.After > 0 {
-		w.Gap(between(&block{}, newer))
+		w.Gap(gapBetween(&block{}, newer))
 	}
 }
 
-// between returns the gap between two blocks.
-func between(older, newer *block) fsm.Gap {
+// gapBetween returns the gap between two blocks.
+func gapBetween(older, newer *block) fsm.Gap {
 	g := fsm.Gap{
 		After: older.Until, Until: newer.After, Base: placement.Revision(older.Revision), Revision: placement.Revision(newer.Base),
 		LineageChanged: older.Until >= newer.After,

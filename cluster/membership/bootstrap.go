@@ -29,56 +29,59 @@ const (
 	pledgeTimeout = 2 * time.Second
 	callsMax      = 32 // requests in flight, and servers listed in one request
 	resolveEvery  = 30 * time.Second
-	// The leader admits nodes one after the other, and many may join at the same time.
+	// firstJoinTimeout is long because the leader admits nodes one at a time, and many may join at once.
 	firstJoinTimeout = 30 * time.Second
 )
 
-// bootstrapper brings a node into a cluster. It calls the seeds and the nodes that gossip has
-// found. Then it joins their cluster, or takes part in the pledge that bootstraps a new one. Once
-// the node is a member, it only answers other nodes. All its state belongs to the goroutine of run,
-// except for requests in flight.
+// bootstrapper brings a node with a new data directory into a cluster. It asks the seeds, and the nodes
+// that gossip has found, for their status. If one of them is a member of a cluster, this node joins
+// through it. Otherwise the bootstrap servers agree on a first raft configuration, to which each of them
+// pledges on disk (see package pledge). Once the node is a member, the bootstrapper only answers other
+// nodes.
+//
+// Its state belongs to the goroutine of [bootstrapper.run]. Other goroutines use [bootstrapper.runOnLoop].
 type bootstrapper struct {
-	member    *Member
-	consensus *consensus.Runtime
-	log       hclog.Logger
-	dir       *limitedDir
-	machine   *pledge.Machine
-	self      pledge.Server
-	tasks     chan func() // functions to call on the goroutine of run
-	slots     chan struct{}
-	inFlight  sync.WaitGroup
-	seen      discovered
-	seeds     []string
-	resolved  time.Time
-	resolving bool
-	attempts  attempts // to join; written only by the attempt in progress
-	joining   bool
-	logged    string
-	ended     chan struct{} // closed when run has returned
+	member        *Member
+	consensus     *consensus.Runtime
+	log           hclog.Logger
+	dir           *timeLimitedDir
+	machine       *pledge.Machine
+	self          pledge.Server
+	tasks         chan func() // functions to call on the goroutine of run
+	callSlots     chan struct{}
+	inFlight      sync.WaitGroup
+	seen          discovered
+	seeds         []string
+	resolvedAt    time.Time
+	resolving     bool
+	attempts      attempts // failed joins; written only by the join in progress
+	joining       bool
+	loggedWaiting string
+	ended         chan struct{} // closed when run has returned
 
-	lobby      *lobby.Lobby
-	voters     []lobby.Peer // as a member has last named them
-	askedFound time.Time
+	lobby           *lobby.Lobby
+	voters          []lobby.Peer // the cluster's voters, from the last member that listed them
+	askedGossipedAt time.Time
 }
 
 // Open prepares to enter a cluster. The port must be bound and raft open.
 func (m *Member) Open(dir *datadir.Dir) error {
 	b := &bootstrapper{
 		member: m, consensus: m.cfg.Consensus, log: m.log,
-		dir:   &limitedDir{Dir: dir, heartbeat: m.cfg.Consensus.Heartbeat},
+		dir:   &timeLimitedDir{Dir: dir, heartbeat: m.cfg.Consensus.Heartbeat},
 		self:  pledge.Server{NodeID: string(m.cfg.Announce.Node), Instance: dir.Instance(), Address: m.cfg.Port.AdvertiseAddr()},
-		tasks: make(chan func()), slots: make(chan struct{}, callsMax), ended: make(chan struct{}),
+		tasks: make(chan func()), callSlots: make(chan struct{}, callsMax), ended: make(chan struct{}),
 	}
 	b.seen = newDiscovered(m.cfg.Cluster, b.self.Instance)
 	var err error
 	b.machine, err = pledge.New(pledge.Config{
-		Self: b.self, Cluster: m.cfg.Cluster, ClusterID: dir.Cluster().ID, Expect: m.founders(dir),
+		Self: b.self, Cluster: m.cfg.Cluster, ClusterID: dir.Cluster().ID, Expect: m.bootstrapExpect(dir),
 		Heartbeat: b.consensus.Heartbeat(), NewID: uuid.NewString, Jitter: jitter,
 	}, b.dir)
 	if err != nil {
 		return err
 	}
-	b.publish()
+	b.publishPledge()
 	m.bootstrap.Store(b)
 	return nil
 }
@@ -135,12 +138,12 @@ func (b *bootstrapper) run(ctx context.Context) error {
 
 func (b *bootstrapper) statusRequest() pledge.Request {
 	return pledge.Request{
-		Kind: pledge.KindStatus, From: b.self, Cluster: b.member.cfg.Cluster, Expect: b.member.founders(b.dir.Dir),
+		Kind: pledge.KindStatus, From: b.self, Cluster: b.member.cfg.Cluster, Expect: b.member.bootstrapExpect(b.dir.Dir),
 	}
 }
 
-// do calls f on the goroutine of run and waits for it.
-func (b *bootstrapper) do(ctx context.Context, f func()) error {
+// runOnLoop calls f on the goroutine of run and waits for it.
+func (b *bootstrapper) runOnLoop(ctx context.Context, f func()) error {
 	done := make(chan struct{})
 	select {
 	case b.tasks <- func() { defer close(done); f() }:
@@ -153,7 +156,9 @@ func (b *bootstrapper) do(ctx context.Context, f func()) error {
 	}
 }
 
-// step does everything that is currently due.
+// step advances a node that is not a member yet. It bootstraps the cluster if this node's proposal is
+// decided. Otherwise it sends the pledge requests that are due, and starts to join if a cluster has been
+// found.
 func (b *bootstrapper) step(ctx context.Context) error {
 	if b.dir.failed != nil {
 		return b.dir.failed
@@ -165,8 +170,8 @@ func (b *bootstrapper) step(ctx context.Context) error {
 	if err := b.bootstrap(ctx); err != nil || !b.dir.Fresh() {
 		return err
 	}
-	if b.resolve(ctx); b.seeds == nil && len(b.member.cfg.Seeds) > 0 {
-		return nil // do not tick before the seeds are known
+	if b.resolveSeeds(ctx); b.seeds == nil && len(b.member.cfg.Seeds) > 0 {
+		return nil // the pledge protocol must not start before the seeds are resolved
 	}
 	_, pledged := b.machine.Pledge()
 	if b.joining && !pledged {
@@ -177,24 +182,24 @@ func (b *bootstrapper) step(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	b.publish()
+	b.publishPledge()
 	for _, send := range sends {
-		b.request(ctx, send)
+		b.sendRequest(ctx, send)
 	}
 	if _, pledged := b.machine.Pledge(); !pledged && !b.joining {
-		b.askFound(ctx, now)
+		b.askGossipedPeers(ctx, now)
 		b.join(ctx)
 	}
-	if waiting := b.machine.Waiting(); waiting != b.logged {
-		b.logged = waiting
+	if waiting := b.machine.Waiting(); waiting != b.loggedWaiting {
+		b.loggedWaiting = waiting
 		b.member.progress.setWaiting(waiting)
 		b.log.Info("not in a cluster yet", "waiting", waiting)
 	}
 	return nil
 }
 
-// adoptHeartbeat switches raft to the heartbeat of the pledge before other servers may
-// connect to it. If it fails, the next step tries again.
+// adoptHeartbeat switches raft to the heartbeat timeout of the proposal that this node has pledged to,
+// before other servers may connect. If that fails, the next step tries again.
 func (b *bootstrapper) adoptHeartbeat(ctx context.Context) {
 	p, ok := b.machine.Pledge()
 	if ok && p.Heartbeat > 0 && b.dir.Fresh() && p.Heartbeat != b.consensus.Heartbeat() {
@@ -204,8 +209,8 @@ func (b *bootstrapper) adoptHeartbeat(ctx context.Context) {
 	}
 }
 
-// publish makes the current pledge visible to Admit.
-func (b *bootstrapper) publish() {
+// publishPledge makes the current pledge visible to Admit.
+func (b *bootstrapper) publishPledge() {
 	if p, ok := b.machine.Pledge(); ok {
 		b.member.pledged.Store(&p)
 		return
@@ -234,7 +239,7 @@ func (b *bootstrapper) bootstrap(ctx context.Context) error {
 	return b.becomeMember(p.ClusterID)
 }
 
-// becomeMember makes this node a member for good.
+// becomeMember stores the cluster id, which makes this node a member permanently.
 func (b *bootstrapper) becomeMember(clusterID string) error {
 	if err := b.dir.SetClusterID(clusterID); err != nil {
 		return err
@@ -243,7 +248,7 @@ func (b *bootstrapper) becomeMember(clusterID string) error {
 	if err := b.machine.Joined(clusterID); err != nil {
 		return err
 	}
-	b.publish()
+	b.publishPledge()
 	b.member.joinedAt.Store(int64(b.member.cfg.Elapsed()))
 	close(b.member.joined)
 	return nil
@@ -257,7 +262,7 @@ func (b *bootstrapper) admitRaft(peer transport.Identity) error {
 		return nil
 	}
 	err := errors.New("no longer pledged to this cluster")
-	if ended := b.do(context.Background(), func() {
+	if ended := b.runOnLoop(context.Background(), func() {
 		switch p, ok := b.machine.Pledge(); {
 		case !b.dir.Fresh():
 			err = nil
@@ -271,40 +276,43 @@ func (b *bootstrapper) admitRaft(peer transport.Identity) error {
 	return err
 }
 
-// request sends one request of the pledge and processes the answer.
-func (b *bootstrapper) request(ctx context.Context, send pledge.Send) {
+// sendRequest sends one request of the pledge protocol in the background, and passes the result to handleAnswer.
+func (b *bootstrapper) sendRequest(ctx context.Context, send pledge.Send) {
 	select {
-	case b.slots <- struct{}{}:
+	case b.callSlots <- struct{}{}:
 	default:
-		return // sent again in the next round
+		return // too many calls are in flight; the request is repeated later
 	}
-	to, body := b.seen.target(send), rpc.PledgeRequest{Request: send.Request, Known: b.seen.direct(time.Now())}
+	to, body := b.seen.target(send), rpc.PledgeRequest{Request: send.Request, Known: b.seen.recentContacts(time.Now())}
 	body.Key = b.member.keyProof()
 	b.inFlight.Go(func() {
-		defer func() { <-b.slots }()
+		defer func() { <-b.callSlots }()
 		calling, cancel := context.WithTimeout(ctx, pledgeTimeout)
 		defer cancel()
 		reply, err := rpc.CallTarget[seeds.Answer](calling, b.member.cfg.Port, to, rpc.MethodPledge, body)
-		if errors.Is(err, transport.ErrWrongInstance) && !isToFound(send) {
-			// The node that is there may know of the cluster.
+		if errors.Is(err, transport.ErrWrongInstance) && !isToGossipedPeer(send) {
+			// Another node has the address now. Ask for its status, because it may know the cluster.
 			send = send.Status()
 			body.Request = send.Request
 			reply, err = rpc.Call[seeds.Answer](calling, b.member.cfg.Port, send.To, rpc.MethodPledge, body)
 		}
 		// An error means that run has ended; the answer is then not needed.
-		_ = b.do(ctx, func() { b.answered(send, reply, err) })
+		_ = b.runOnLoop(ctx, func() { b.handleAnswer(send, reply, err) })
 	})
 }
 
-func (b *bootstrapper) answered(send pledge.Send, reply seeds.Answer, err error) {
+// handleAnswer records what a peer has answered to a pledge request, or that the call has failed.
+func (b *bootstrapper) handleAnswer(send pledge.Send, reply seeds.Answer, err error) {
 	if err != nil {
-		if !isToFound(send) { // a seed that gets this address has yet to be asked (docs/internals/rules.md#s15)
+		// A failed call to a gossiped address must not count as asking a seed. A seed's name may later resolve to
+		// that address, and every seed must be asked before a bootstrap.
+		if !isToGossipedPeer(send) { // docs/internals/rules.md#s15
 			b.machine.Failed(send)
 		}
 		b.log.Debug("no answer to a pledge request", "address", send.To, "error", err)
 		return
 	}
-	if b.leadsElsewhere(send, reply.Answer) {
+	if b.isFromOtherCluster(send, reply.Answer) {
 		return
 	}
 	if len(reply.Voters) > 0 {
@@ -312,16 +320,16 @@ func (b *bootstrapper) answered(send pledge.Send, reply seeds.Answer, err error)
 	}
 	_, found := b.machine.Member()
 	if found && send.Request.Kind == pledge.KindStatus && (reply.KeyMismatch != "" || reply.Leaderless) {
-		return // it must not replace a member through which this node can join
+		return // a join through this peer would fail, so keep the member that is already known
 	}
 	isContact := reply.Answer.Expect > 0
 	if reply.Answer.ClusterID != "" {
-		isContact = !isToFound(send) // each contact is called in each round, which must not come to all members
+		isContact = !isToGossipedPeer(send) // contacts are polled, and polling all members would not scale
 	}
 	if isContact {
-		b.seen.contact(reply.Answer.From, reply.Answer.Cluster)
+		b.seen.addContact(reply.Answer.From, reply.Answer.Cluster)
 	}
-	b.hearReport(reply.Known)
+	b.recordReported(reply.Known)
 	if err := b.machine.Answered(time.Now(), send, reply.Answer); err != nil {
 		b.log.Error("pledge failed", "error", err) // the next step returns the error
 	}
@@ -340,33 +348,33 @@ func (m *Member) AnswerPledge(ctx context.Context, peer transport.Identity, aske
 	mismatch := m.keyMismatch(peer, asked.Key)
 	kind := asked.Request.Kind
 	switch {
-	case m.ClusterID() != "": // it answers whatever the key, or the peer might bootstrap a second cluster
+	case m.ClusterID() != "": // a member answers despite a wrong key, or the peer might bootstrap a second cluster
 		reply.KeyMismatch = mismatch
 		reply.Leaderless = m.cfg.Consensus.Leader() == nil
-	case mismatch != "" && (kind == pledge.KindStatus || kind == pledge.KindAsk): // a pledge can always end
+	case mismatch != "" && (kind == pledge.KindStatus || kind == pledge.KindAsk): // releases need no key
 		return reply, m.refuseKey(peer, mismatch)
 	}
 	var err error
-	if ended := b.do(ctx, func() {
-		if asked.Request.Expect > 0 { // nobody needs to ask a node that only joins
-			b.seen.contact(asked.Request.From, asked.Request.Cluster)
+	if ended := b.runOnLoop(ctx, func() {
+		if asked.Request.Expect > 0 { // only bootstrap servers are worth polling
+			b.seen.addContact(asked.Request.From, asked.Request.Cluster)
 		}
-		b.hearReport(asked.Known)
+		b.recordReported(asked.Known)
 		reply.Answer, err = b.machine.Handle(asked.Request)
 		b.adoptHeartbeat(ctx)
 		if mismatch == "" {
-			reply.Known = b.seen.direct(time.Now())
+			reply.Known = b.seen.recentContacts(time.Now())
 		}
-		b.publish()
+		b.publishPledge()
 	}); ended != nil {
 		return reply, ended
 	}
 	return reply, err
 }
 
-// resolve resolves the seeds periodically, because their addresses may change.
-func (b *bootstrapper) resolve(ctx context.Context) {
-	if b.resolving || time.Since(b.resolved) < resolveEvery {
+// resolveSeeds resolves the seeds periodically, because their addresses may change.
+func (b *bootstrapper) resolveSeeds(ctx context.Context) {
+	if b.resolving || time.Since(b.resolvedAt) < resolveEvery {
 		return
 	}
 	b.resolving = true
@@ -375,7 +383,7 @@ func (b *bootstrapper) resolve(ctx context.Context) {
 		defer cancel()
 		seeds := b.member.seedAddresses(calling)
 		b.awaitLobby(ctx)
-		_ = b.do(ctx, func() { b.resolving, b.resolved, b.seeds = false, time.Now(), seeds })
+		_ = b.runOnLoop(ctx, func() { b.resolving, b.resolvedAt, b.seeds = false, time.Now(), seeds })
 	})
 }
 
@@ -392,17 +400,17 @@ func (b *bootstrapper) join(ctx context.Context) {
 		cancel()
 		if err != nil {
 			b.member.progress.setFailure(err)
-			b.attempts.failed()
+			b.attempts.recordFailure()
 			b.member.logNotJoined(b.attempts, err)
 			wait.Sleep(ctx, wait.Backoff(min(b.attempts.failures, 6)))
 		}
-		_ = b.do(ctx, func() { b.joined(ctx, answer, err) })
+		_ = b.runOnLoop(ctx, func() { b.handleJoinAnswer(ctx, answer, err) })
 	})
 }
 
-// joined processes the leader's answer. The cluster id is on disk before raft accepts any
-// connection.
-func (b *bootstrapper) joined(ctx context.Context, answer rpc.JoinAnswer, err error) {
+// handleJoinAnswer processes the leader's answer to a join request. The cluster id is on disk before raft accepts
+// any connection.
+func (b *bootstrapper) handleJoinAnswer(ctx context.Context, answer rpc.JoinAnswer, err error) {
 	b.joining = false
 	if err != nil || !b.dir.Fresh() {
 		return
@@ -417,5 +425,5 @@ func (b *bootstrapper) joined(ctx context.Context, answer rpc.JoinAnswer, err er
 		return
 	}
 	b.log.Info("joined the cluster", "cluster_id", answer.ClusterID)
-	b.member.enrolled.set(enrolment{answer.Incarnation, answer.Index})
+	b.member.registration.set(registration{answer.Incarnation, answer.Index})
 }

@@ -12,7 +12,7 @@ import (
 
 // Limits of discovery.
 const (
-	seenFor = 5 * time.Second // how long a server is kept after the last contact
+	seenTTL = 5 * time.Second // how long a server is kept after the last contact
 	seenMax = 1024            // separate limits for contacts and reported servers
 	// nameBytesMax limits the total length of a server's names: node id, instance and the
 	// longest host name with a port. It ensures that callsMax servers fit into a call,
@@ -20,7 +20,8 @@ const (
 	nameBytesMax = placement.NodeIDMax + 36 + 253 + len(":65535")
 )
 
-// discovered holds the servers that a node has recently exchanged calls with. The pledge chooses among them.
+// discovered holds the servers that a node has recently exchanged calls with. The bootstrap servers are
+// chosen from them.
 type discovered struct {
 	cluster  string                // name of the cluster
 	self     string                // instance of this node
@@ -37,8 +38,8 @@ func newDiscovered(cluster, self string) discovered {
 	return discovered{cluster, self, map[string]seenServer{}, map[string]seenServer{}}
 }
 
-// contact records a server that contacted or answered this node.
-func (d *discovered) contact(from pledge.Server, cluster string) {
+// addContact records a server that contacted or answered this node.
+func (d *discovered) addContact(from pledge.Server, cluster string) {
 	if cluster == d.cluster {
 		d.record(d.contacts, from, time.Now())
 	}
@@ -70,7 +71,7 @@ func (d *discovered) target(send pledge.Send) transport.Target {
 func recent(seen map[string]seenServer, now time.Time) []pledge.Server {
 	var list []pledge.Server
 	for instance, s := range seen {
-		if now.Sub(s.at) > seenFor {
+		if now.Sub(s.at) > seenTTL {
 			delete(seen, instance)
 			continue
 		}

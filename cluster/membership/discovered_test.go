@@ -17,19 +17,19 @@ func TestDiscoveredIsBounded(t *testing.T) {
 	d := newDiscovered("blue", "self")
 	for i := range 2000 {
 		s := pledge.Server{NodeID: "n", Instance: strconv.Itoa(i), Address: "a"}
-		d.contact(s, "blue")
-		d.report([]pledge.Server{{Instance: "told" + s.Instance}})
+		d.addContact(s, "blue")
+		d.addReported([]pledge.Server{{Instance: "told" + s.Instance}})
 	}
-	if now := time.Now(); len(d.contacts) > seenMax || len(d.reported) > seenMax || len(d.direct(now)) > callsMax {
-		t.Errorf("%d and %d servers are remembered, %d named", len(d.contacts), len(d.reported), len(d.direct(now)))
+	if now := time.Now(); len(d.contacts) > seenMax || len(d.reported) > seenMax || len(d.recentContacts(now)) > callsMax {
+		t.Errorf("%d and %d servers are remembered, %d named", len(d.contacts), len(d.reported), len(d.recentContacts(now)))
 	}
 	clear(d.contacts)
 	for i := range callsMax {
 		name := strings.Repeat("\x01", nameBytesMax/3-2) + strconv.Itoa(10+i) // each byte is escaped to six
-		d.contact(pledge.Server{NodeID: name, Instance: name, Address: name}, "blue")
-		d.contact(pledge.Server{NodeID: strings.Repeat("n", nameBytesMax), Instance: "long" + name}, "blue")
+		d.addContact(pledge.Server{NodeID: name, Instance: name, Address: name}, "blue")
+		d.addContact(pledge.Server{NodeID: strings.Repeat("n", nameBytesMax), Instance: "long" + name}, "blue")
 	}
-	named := d.direct(time.Now())
+	named := d.recentContacts(time.Now())
 	call, err := json.Marshal(rpc.PledgeRequest{Known: named})
 	if err != nil || len(named) != callsMax || len(call) > rpc.PledgeBytesMax-4096 {
 		t.Errorf("%d servers are named to others in %d bytes: %v", len(named), len(call), err)
@@ -54,8 +54,8 @@ func FuzzDiscovered(f *testing.F) {
 			return
 		}
 		d := newDiscovered("blue", self.Instance)
-		d.contact(call.Request.From, call.Request.Cluster)
-		d.report(call.Known)
+		d.addContact(call.Request.From, call.Request.Cluster)
+		d.addReported(call.Known)
 		now := time.Now()
 		if got := len(d.all(now)); got > callsMax+1 {
 			t.Errorf("one call names %d servers", got)

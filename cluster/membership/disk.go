@@ -10,35 +10,35 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/logstore"
 )
 
-// limitedDir is a data directory with a time limit for writes. Like in the raft log, a
+// timeLimitedDir is a data directory with a time limit for writes. Like in the raft log, a
 // write that exceeds the limit ends the node. It belongs to the goroutine of
 // bootstrapper.run.
-type limitedDir struct {
+type timeLimitedDir struct {
 	*datadir.Dir
 	heartbeat func() time.Duration
 	failed    error // set when a write has exceeded the limit
 }
 
 // SetPledge implements pledge.Store.
-func (d *limitedDir) SetPledge(record json.RawMessage) error {
+func (d *timeLimitedDir) SetPledge(record json.RawMessage) error {
 	return d.withLimit(func() error { return d.Dir.SetPledge(record) })
 }
 
 // ClearPledge implements pledge.Store.
-func (d *limitedDir) ClearPledge() error { return d.withLimit(d.Dir.ClearPledge) }
+func (d *timeLimitedDir) ClearPledge() error { return d.withLimit(d.Dir.ClearPledge) }
 
 // SetWithdrawn implements pledge.Store.
-func (d *limitedDir) SetWithdrawn(numbers []string) error {
+func (d *timeLimitedDir) SetWithdrawn(numbers []string) error {
 	return d.withLimit(func() error { return d.Dir.SetWithdrawn(numbers) })
 }
 
 // SetClusterID makes the directory part of a cluster.
-func (d *limitedDir) SetClusterID(id string) error {
+func (d *timeLimitedDir) SetClusterID(id string) error {
 	return d.withLimit(func() error { return d.Dir.SetClusterID(id) })
 }
 
 // withLimit calls write and waits up to the write limit.
-func (d *limitedDir) withLimit(write func() error) error {
+func (d *timeLimitedDir) withLimit(write func() error) error {
 	limit := logstore.WriteLimit(d.heartbeat())
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()

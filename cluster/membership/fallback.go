@@ -12,24 +12,24 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/pledge"
 )
 
-// hearReport records the servers that a call has listed.
-func (b *bootstrapper) hearReport(known []pledge.Server) {
+// recordReported records the servers that a peer has listed in a pledge request or answer.
+func (b *bootstrapper) recordReported(known []pledge.Server) {
 	if !b.lobby.NoFallback {
-		b.seen.report(known)
+		b.seen.addReported(known)
 	}
 }
 
-// report records the servers that another one knows.
-func (d *discovered) report(known []pledge.Server) {
+// addReported records the servers that a peer has heard from.
+func (d *discovered) addReported(known []pledge.Server) {
 	now := time.Now()
 	for _, s := range known[:min(len(known), callsMax)] {
 		d.record(d.reported, s, now)
 	}
 }
 
-// direct returns the servers that contacted this node recently, limited to what fits in
+// recentContacts returns the servers that contacted this node recently, limited to what fits in
 // one call.
-func (d *discovered) direct(now time.Time) []pledge.Server {
+func (d *discovered) recentContacts(now time.Time) []pledge.Server {
 	add := recent(d.contacts, now)
 	return add[:min(len(add), callsMax)]
 }

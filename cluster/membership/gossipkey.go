@@ -14,10 +14,10 @@ import (
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
-// hearWithin is how long a join waits for the gossip of an older build.
-const hearWithin = time.Second
+// keyProofTimeout is how long the leader waits for a joining older build to prove its key by gossiping.
+const keyProofTimeout = time.Second
 
-// proofSubject binds a proof to one process.
+// proofSubject returns the text that a key proof signs. It names one process, so no other can reuse the proof.
 func proofSubject(id transport.Identity) string { return id.Instance + "\x00" + id.Process }
 
 func (m *Member) keyProof() *rpc.KeyProof {
@@ -52,13 +52,14 @@ func (m *Member) refuseKey(peer transport.Identity, code placement.Code) error {
 }
 
 // checkKey refuses a node that the state does not list, unless it has the gossip key. A member may restart
-// with any key, so that a cluster can introduce one.
+// with any key, so that a cluster can turn on gossip encryption.
 //
-// An older build proves its key only by gossiping, and gossips only once it knows the cluster id. So it is
-// first a candidate: it gets the id, but no incarnation. That makes it ask again.
+// An older build proves its key only by gossiping, and gossips only once it knows the cluster id. So for
+// its first request, checkKey returns mustProveKey. The node then gets the cluster id but no incarnation,
+// starts to gossip, and asks again.
 func (m *Member) checkKey(
 	ctx context.Context, peer transport.Identity, req rpc.JoinRequest,
-) (candidate bool, err error) {
+) (mustProveKey bool, err error) {
 	view := m.cfg.Consensus.View()
 	known := view.Node(req.Announce.Node)
 	if known != nil && known.Instance == peer.Instance && known.State != placement.NodeLeft {
@@ -71,7 +72,7 @@ func (m *Member) checkKey(
 	case req.Key != nil, m.cfg.GossipKeys == nil:
 		return false, nil
 	case req.Announce.FeatureLevel < view.FeatureLevel:
-		return false, nil // the state machine refuses it for good
+		return false, nil // the node is refused anyway, for its feature level
 	case peer.ClusterID == "":
 		return true, nil
 	case m.awaitGossip(ctx, req.Announce):
@@ -80,13 +81,13 @@ func (m *Member) checkKey(
 	return false, m.refuseKey(peer, rpc.CodeKeyUnproven)
 }
 
-// awaitGossip reports whether gossip hears a node, now or soon.
+// awaitGossip waits up to keyProofTimeout until gossip lists the node as alive, and reports whether it does.
 func (m *Member) awaitGossip(ctx context.Context, a fsm.Announce) bool {
-	ctx, cancel := context.WithTimeout(ctx, hearWithin)
+	ctx, cancel := context.WithTimeout(ctx, keyProofTimeout)
 	defer cancel()
 	heard := func(g gossip.Member) bool { return g.Alive && g.Instance == a.Instance }
 	for !slices.ContainsFunc(m.cfg.Gossiped(), heard) {
-		if !wait.Sleep(ctx, viewGap) {
+		if !wait.Sleep(ctx, viewCheckInterval) {
 			return false
 		}
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// levelRefusal is how leaders that send no [rpc.JoinAnswer.LevelNeeded] begin to refuse a node whose
-// level is too low.
+// levelRefusal starts the error text for a node whose feature level is too low. Older leaders send no
+// [rpc.JoinAnswer.LevelNeeded], so the node parses the cluster's level from this text.
 const levelRefusal = "the cluster is at feature level %d,"
 
 // levelError is the refusal of a node whose feature level is below that of the cluster.
@@ -23,7 +23,7 @@ type levelError struct {
 func (e *levelError) Error() string { return e.refused.Error() }
 func (e *levelError) Unwrap() error { return e.refused }
 
-// refuseLevel returns the refusal of a node by a cluster at that level.
+// refuseLevel returns the error for a node that does not support the cluster's feature level.
 func refuseLevel(level int, a *fsm.Announce) error {
 	detail := fmt.Sprintf(levelRefusal+" node %s supports up to %d; upgrade it", level, a.Node, a.FeatureLevel)
 	return &levelError{level, &rpc.RefusedError{Code: placement.Unsupported, Detail: detail}}
@@ -37,7 +37,8 @@ func (m *Member) checkLevel(answer rpc.JoinAnswer, err error) (rpc.JoinAnswer, e
 	return rpc.JoinAnswer{}, refuseLevel(answer.LevelNeeded, new(m.description()))
 }
 
-// explainLimit replaces err if the cause of the refusal is this node's limit, and not its build.
+// explainLimit returns an error that names --feature-level-max if that setting, and not an old build, is
+// why the cluster has refused this node. Otherwise it returns err.
 func (m *Member) explainLimit(err error, refused *rpc.RefusedError) error {
 	level := 0
 	if low, ok := errors.AsType[*levelError](err); ok {

@@ -29,16 +29,16 @@ type Config struct {
 	// Announce describes this node: id, role, zone, labels, version and so on. The Member
 	// fills in instance, process and addresses.
 	Announce fsm.Announce
-	// FeatureLevelMax is the limit that an operator has set, and that Announce has; 0 = none.
+	// FeatureLevelMax is the operator's limit on the feature level; 0 = none. Announce must already reflect it.
 	FeatureLevelMax int
 
 	HTTP     string // address of the node's API, "" = none
 	Service  string
 	Cluster  string   // name of the cluster
-	Founders int      // servers that bootstrap the cluster; 0 = only join one
+	Founders int      // number of bootstrap servers; 0 = only join an existing cluster
 	Seeds    []string // host:port, names allowed
 
-	GossipKeys *gossip.Keys // which new nodes must have, too; nil = none
+	GossipKeys *gossip.Keys // joining nodes must have matching keys; nil = none
 	TLS        bool         // whether the node port uses TLS
 
 	Network   transport.Network // resolves the seeds
@@ -48,8 +48,9 @@ type Config struct {
 	// have ended, or 0. Admitted is called before this process uses its incarnation.
 	Ended    func() placement.Incarnation
 	Admitted func(placement.Incarnation)
-	// Supersede is called on the leader before a newer process of a node is announced. The
-	// returned function is told whether the outcome is known.
+	// Supersede is called on the leader before it registers a new process of a node, to stop renewing the
+	// lease of the previous process. The returned function is told whether the outcome of the registration is
+	// known.
 	Supersede func(node placement.NodeID) (decided func(bool))
 	// RaiseLevel is called on the leader after a node has joined, with the term locked.
 	RaiseLevel func(context.Context, *consensus.Term)
@@ -68,20 +69,20 @@ type Member struct {
 	log     hclog.Logger
 	process string // random id of this process
 
-	id         atomic.Pointer[ids]
-	pledged    atomic.Pointer[pledge.Proposal] // nil = none
-	bootstrap  atomic.Pointer[bootstrapper]    // nil before Open
-	joined     chan struct{}                   // closed when the cluster id is on disk
-	joinedAt   atomic.Int64                    // by Config.Elapsed; 0 = before this process started
-	enrolled   enrolments
-	size       atomic.Pointer[size] // nil before Resize
-	resized    chan struct{}        // size 1
-	hasLobby   atomic.Bool          // its gossip keeps new nodes apart from members
-	left       atomic.Bool          // Leave has succeeded
-	listedIn   atomic.Value         // string: see rpc.JoinRequest
-	successors successors
-	progress   joinProgress
-	expelled   chan error // size 1
+	id           atomic.Pointer[ids]
+	pledged      atomic.Pointer[pledge.Proposal] // nil = none
+	bootstrap    atomic.Pointer[bootstrapper]    // nil before Open
+	joined       chan struct{}                   // closed when the cluster id is on disk
+	joinedAt     atomic.Int64                    // by Config.Elapsed; 0 = before this process started
+	registration registrationState
+	size         atomic.Pointer[size] // nil before Resize
+	resized      chan struct{}        // size 1
+	hasLobby     atomic.Bool          // gossip has a separate memberlist for new nodes
+	left         atomic.Bool          // Leave has succeeded
+	listedIn     atomic.Value         // string: see rpc.JoinRequest.ListedIn
+	successors   successors
+	progress     joinProgress
+	expelled     chan error // size 1
 }
 
 // ids are the identities stored in the data directory.
@@ -123,10 +124,10 @@ func (m *Member) Bind(dir *datadir.Dir) error {
 	if err := checkNotRemoved(dir); err != nil {
 		return err
 	}
-	if dir.Fresh() && m.cfg.Announce.NonVoter && (pledged || m.founders(dir) > 0) {
+	if dir.Fresh() && m.cfg.Announce.NonVoter && (pledged || m.bootstrapExpect(dir) > 0) {
 		return errors.New("voter: the nodes that bootstrap a cluster are its first voters: start a non-voter with a new data directory and join, and without bootstrap-expect")
 	}
-	if dir.Fresh() && !pledged && m.founders(dir) == 0 && len(m.cfg.Seeds) == 0 {
+	if dir.Fresh() && !pledged && m.bootstrapExpect(dir) == 0 && len(m.cfg.Seeds) == 0 {
 		return fmt.Errorf("data directory %s is new: set bootstrap-expect to create a cluster, or join to enter an existing one", dir.Path())
 	}
 	m.id.Store(idsOf(dir))
@@ -136,9 +137,9 @@ func (m *Member) Bind(dir *datadir.Dir) error {
 	return nil
 }
 
-// founders returns how many servers may bootstrap a cluster with this node. A node whose
+// bootstrapExpect returns the number of bootstrap servers, or 0 if this node may only join. A node whose
 // cluster was recovered may only join.
-func (m *Member) founders(dir *datadir.Dir) int {
+func (m *Member) bootstrapExpect(dir *datadir.Dir) int {
 	if len(dir.Cluster().Former) > 0 {
 		return 0
 	}

@@ -14,10 +14,12 @@ import (
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
-// warnVoteEvery is longer than a standby needs to take over a vote.
+// warnVoteEvery is how often WarnOfVote checks. A standby takes over a vote sooner, so a normal hand-over
+// causes no warning.
 const warnVoteEvery = 30 * time.Second
 
-// errLevelTooLow is not a refusal: a new cluster reaches its level a moment after it has formed.
+// errLevelTooLow is not an [rpc.RefusedError], because it may be temporary: a new cluster reaches its
+// feature level a moment after it has formed.
 var errLevelTooLow = fmt.Errorf("a node with --voter=false can only join a cluster at feature level %d: "+
 	"upgrade and start every server, without a lower --feature-level-max", placement.ConditionsLevel)
 
@@ -30,7 +32,8 @@ func (m *Member) joinMethod() string {
 	return rpc.MethodJoin
 }
 
-// explainOlderBuild replaces the answer of a build that does not know [rpc.MethodJoinNonVoter].
+// explainOlderBuild returns errLevelTooLow if err comes from a build that does not know
+// [rpc.MethodJoinNonVoter], and err otherwise.
 func explainOlderBuild(method string, err error) error {
 	if e, ok := errors.AsType[*transport.RPCError](err); ok && e.Code == rpc.CodeNoMember && method == rpc.MethodJoinNonVoter {
 		return errLevelTooLow
@@ -52,20 +55,21 @@ func (m *Member) AnswerJoinNonVoter(ctx context.Context, peer transport.Identity
 }
 
 // AnswerHeartbeat is [consensus.Runtime.AnswerHeartbeat], except that a non-voter refuses it. A leader
-// sets the heartbeat of a standby before it promotes it, so this stops one whose state does not show
+// sets the heartbeat of a standby before the promotion, so the refusal stops a leader that does not know
 // yet that the node must not vote.
 func (m *Member) AnswerHeartbeat(ctx context.Context, peer transport.Identity, req rpc.HeartbeatRequest) (rpc.HeartbeatAnswer, error) {
-	if m.cfg.Announce.NonVoter && !m.votes() {
+	if m.cfg.Announce.NonVoter && !m.isVoter() {
 		return rpc.HeartbeatAnswer{}, fmt.Errorf("node %s was started with --voter=false", m.cfg.Announce.Node)
 	}
 	return m.cfg.Consensus.AnswerHeartbeat(ctx, peer, req)
 }
 
-func (m *Member) votes() bool {
+func (m *Member) isVoter() bool {
 	return slices.ContainsFunc(m.cfg.Consensus.Servers(), func(s consensus.Server) bool { return s.Voter && s.Instance == m.Instance() })
 }
 
-// WarnOfVote logs, until ctx ends, why a node that must not vote cannot rely on that yet.
+// WarnOfVote warns, until ctx ends, while --voter=false is not in effect: the cluster's feature level is
+// too low, or the node still has a vote.
 func (m *Member) WarnOfVote(ctx context.Context) error {
 	for m.cfg.Announce.NonVoter && wait.Sleep(ctx, warnVoteEvery) {
 		text := ""
@@ -74,7 +78,7 @@ func (m *Member) WarnOfVote(ctx context.Context) error {
 		case m.cfg.Consensus.View().FeatureLevel < placement.ConditionsLevel:
 			text = "the cluster does not know --voter=false until every server is upgraded and has no lower " +
 				"--feature-level-max: this node refuses a new vote, but keeps one that it has"
-		case m.votes():
+		case m.isVoter():
 			text = "this node keeps its vote despite --voter=false, because no standby can take it: add a node that may vote"
 		}
 		if text != "" && m.cfg.LogNow(text) {

@@ -21,10 +21,10 @@ import (
 var ErrRemoved = errors.New("an operator has removed this node from the cluster")
 
 const (
-	// removedGrace is how long a removed node goes on, so that it can pass on the answer to the removal.
+	// removedGrace is how long a removed node keeps running, so that it can still answer the request that removed it.
 	removedGrace = time.Second
-	// askRemovedEvery is how often a drained node without a leader asks whether it is still a member.
-	// The leader sends nothing to a removed node, so it may have missed its removal.
+	// askRemovedEvery is how often a drained node without a leader asks whether it is still a member. The
+	// leader sends nothing to a removed node, so the node may have missed its removal.
 	askRemovedEvery = 10 * time.Second
 )
 
@@ -62,8 +62,8 @@ func (m *Member) endIfRemoved(ctx context.Context, err error) bool {
 	return true
 }
 
-// refuseRemoved returns an error if the request comes from a process that was removed while it ran.
-// The process ends when it is told so, so it is first taken out of the raft configuration.
+// refuseRemoved returns an error if the request comes from a process that was removed while it ran. That
+// error makes the process exit, so refuseRemoved first takes its server out of the raft configuration.
 func (m *Member) refuseRemoved(ctx context.Context, term *consensus.Term, req rpc.JoinRequest) error {
 	view, id := m.cfg.Consensus.View(), raft.ServerID(req.Announce.Instance)
 	if req.ListedIn == "" || req.ListedIn != view.Lineage || consensus.NodesByInstance(view)[string(id)] != nil {

@@ -16,10 +16,10 @@ type size struct {
 // Resize replaces the capacity and the capabilities of Config.Announce. Enrol announces them.
 func (m *Member) Resize(capacityBytes int64, capabilities placement.Capabilities) {
 	m.size.Store(&size{capacityBytes, levelcap.Mark(capabilities, m.cfg.FeatureLevelMax)})
-	chans.Signal(m.resized) // Enrol may have yet to see an earlier change
+	chans.Signal(m.resized) // does not block if an earlier signal is still pending
 }
 
-// description returns Config.Announce with the last size.
+// description returns Config.Announce with the values of the last Resize.
 func (m *Member) description() fsm.Announce {
 	a := m.cfg.Announce
 	if s := m.size.Load(); s != nil {
@@ -29,9 +29,9 @@ func (m *Member) description() fsm.Announce {
 	return a
 }
 
-// hasSize reports whether the node's record needs no announcement of its size. A node that was removed
-// must not join again by one.
-func (m *Member) hasSize(self *placement.Node, level int) bool {
+// isSizeRecorded reports whether the replicated state has this node's current capacity and capabilities.
+// It is also true for a node that has left, because announcing a new size would make that node join again.
+func (m *Member) isSizeRecorded(self *placement.Node, level int) bool {
 	a := m.description()
 	return self.State == placement.NodeLeft || a.AtLevel(level).SizeRecordedIn(self)
 }

@@ -17,21 +17,21 @@ import (
 const (
 	checkSeedsAfter = 500 * time.Millisecond // most nodes have joined by then
 	checkSeedsEvery = 2 * time.Second
-	// A node that only waits for its turn leaves out so many checks in a row. When many join at once, their
-	// checks would keep the seeds from admitting them.
+	// queuedChecksSkipped is how many seed checks in a row a node skips while its join is queued at the
+	// leader. When many nodes join at once, their checks would otherwise overload the seeds.
 	queuedChecksSkipped = 4
 )
 
 // JoinStatus says why a node is not in a cluster yet.
 type JoinStatus struct {
-	Waiting string       // what it waits for
+	Waiting string       // what the node waits for
 	Seeds   []SeedStatus // sorted by seed and address
 }
 
 // SeedStatus is the last answer from one address of a seed. The texts have no period.
 type SeedStatus struct {
 	Seed    string // as configured
-	Address string // what it resolves to, or else the seed
+	Address string // a resolved address of Seed, or Seed itself if it does not resolve
 	Code    string
 	Answer  string
 	Detail  string // may be ""

@@ -1,7 +1,7 @@
-// Package metrics declares the metrics of a node. All parts of package cluster share the same
-// [Metrics].
+// Package metrics is a part of a Holdfast node: it declares the node's metrics. All parts of package
+// cluster share the same [Metrics].
 //
-// This package is a part of a node. To run a node in your program, use package agent.
+// To run a node in your program, use package agent.
 package metrics
 
 // Gauge is a value that can go up and down. prometheus.Gauge implements it.
@@ -25,11 +25,11 @@ type Metrics struct {
 	Nodes        Gauge // nodes in the state
 
 	Owned           Gauge    // chains that need an owner
-	Vacant          Gauge    // those without one
+	Vacant          Gauge    // chains that need an owner and have none
 	VacantSeconds   Observer // time that a chain was without an owner, as seen by the leader
 	HandoverSeconds Observer // time from the request for a hand-over to the next owner, as seen by the leader
 	LeasesRenewed   Counter  // by this node as the leader
-	LeasesExpired   Counter  // the same
+	LeasesExpired   Counter  // while this node is the leader
 
 	// These count what this node does for pools as the leader. They may be nil.
 	SessionsRenewed Counter
@@ -38,23 +38,23 @@ type Metrics struct {
 	Brakes          Counter
 	WorkerHandOver  func(cause string) // a worker was asked to yield a chain
 
-	Calls Counter // answered for other nodes
+	Calls Counter // RPCs that this node has received
 
 	// These three may be nil.
-	StateComparisons  Counter // for which this node gave the digest of its state
+	StateComparisons  Counter // comparisons for which this node sent the digest of its state
 	StateDiffers      Gauge   // 1 while its state differs from that of the majority
 	ReplicasDiffering Gauge   // servers whose state is wrong, or may be
 
 	HistoryBytes Gauge // of this node, on disk
-	HistoryBegan Gauge // its oldest moment, in seconds since 1970; NaN = empty
-	HistoryGaps  Gauge // those that other nodes could fill
+	HistoryBegan Gauge // time of the oldest entry, in seconds since 1970; NaN = empty
+	HistoryGaps  Gauge // gaps that other nodes could fill
 
 	Load            Gauge // this node's run queue per core, smoothed; NaN = unknown, as for the next two
 	FreeBytes       Gauge // free on the content volume above the reserve
 	MemoryFreeBytes Gauge // available to programs
 
 	Entries      Counter  // log entries proposed by this node
-	Operations   Counter  // operations in them
+	Operations   Counter  // operations in those entries
 	ApplySeconds Observer // time to apply an entry
 
 	Heartbeat         Gauge // raft's current heartbeat on this node, in seconds
@@ -68,7 +68,7 @@ type Metrics struct {
 	// Decision counts a decision proposed by this node. The verdict is "accepted" or a
 	// code.
 	Decision func(cause, verdict string)
-	// ScorerFaults counts the useless answers that this node has got as the leader. It may be nil.
+	// ScorerFaults counts the scorer's unusable answers while this node leads. It may be nil.
 	ScorerFaults func(kind string, count int)
 	// Probe counts a probe of a member; ok says whether it succeeded.
 	Probe func(ok bool)

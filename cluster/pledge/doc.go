@@ -1,5 +1,6 @@
-// Package pledge decides which servers bootstrap a new cluster, so that one set of servers never
-// forms two clusters (docs/internals/rules.md#s15).
+// Package pledge is a part of a Holdfast node: it decides which servers bootstrap a new cluster, so that
+// one set of servers never forms two clusters (docs/internals/rules.md#s15). A pledge is a server's
+// durable promise to support one proposal for the first raft configuration.
 //
 // Among the first N servers that a node discovers, the one with the lowest node id
 // proposes them. Each of the N, including the proposer, pledges to a single proposal and
@@ -21,5 +22,5 @@
 // time, and sends what the Machine returns. If the Store returns an error, the Machine
 // cannot be used any longer; continue with a new one on the same directory.
 //
-// This package is a part of a node. To run a node in your program, use package agent.
+// To run a node in your program, use package agent.
 package pledge

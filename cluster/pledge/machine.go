@@ -12,9 +12,9 @@ import (
 // Times of the protocol.
 const (
 	roundEvery     = 500 * time.Millisecond // between two rounds of requests
-	joinRoundMax   = 2 * time.Second        // the same for a node that only joins, after some rounds
+	joinRoundMax   = 2 * time.Second        // the longest such interval for a node that only joins
 	answerValid    = 5 * time.Second        // how long the answer to a status request is used
-	withdrawAfter  = 10 * time.Second       // if pledges are missing; plus jitter
+	withdrawAfter  = 10 * time.Second       // a proposal that still lacks pledges is withdrawn; plus jitter
 	withdrawJitter = 5 * time.Second        // upper limit of the jitter
 	pauseMax       = time.Minute            // between two proposals of one node
 )
@@ -39,7 +39,7 @@ type Config struct {
 	Cluster   string        // name of the cluster
 	ClusterID string        // set if the node is already a member
 	Expect    int           // servers to bootstrap with: 1, 3 or 5; 0 = join only
-	Heartbeat time.Duration // shortest that this node can sustain
+	Heartbeat time.Duration // the shortest heartbeat timeout that this node can sustain
 	// NewID returns a globally unique id.
 	NewID func() string
 	// Jitter returns a random duration in [0, limit).
@@ -58,7 +58,7 @@ type record struct {
 	Decided  bool     `json:"decided,omitempty"` // this node's own proposal, which it bootstraps
 }
 
-type received struct {
+type timedAnswer struct {
 	answer Answer
 	at     time.Time
 }
@@ -68,18 +68,18 @@ type Machine struct {
 	cfg       Config
 	store     Store
 	pledge    *record  // nil = not pledged
-	withdrawn []string // of this instance, oldest first
+	withdrawn []string // numbers of the proposals that this instance withdrew, oldest first
 	clusterID string
 	storeErr  error // first error of the store, which ends the Machine
 
-	rounds    int       // of requests
-	nextRound time.Time // when the next one is due
-	deadline  time.Time // of this node's proposal; zero = not set yet
+	rounds    int       // rounds of requests sent so far
+	nextRound time.Time // when the next round is due
+	deadline  time.Time // when this node withdraws its proposal; zero = not set yet
 	pause     time.Time // no new proposal before this time
 	failures  int       // consecutive proposals that missed their deadline
 	pledges   map[string]bool
-	answers   map[string]received // by node id
-	asked     map[string]bool     // by seed address; whether it answered
+	answers   map[string]timedAnswer // by node id
+	asked     map[string]bool        // by seed address; whether it answered
 	outbox    []Send
 	member    Answer // last answer of a member of the cluster
 	waiting   string
@@ -89,7 +89,7 @@ type Machine struct {
 func New(cfg Config, store Store) (*Machine, error) {
 	m := &Machine{
 		cfg: cfg, store: store, clusterID: cfg.ClusterID,
-		pledges: map[string]bool{}, answers: map[string]received{}, asked: map[string]bool{},
+		pledges: map[string]bool{}, answers: map[string]timedAnswer{}, asked: map[string]bool{},
 		waiting: "starting",
 	}
 	var err error
@@ -104,13 +104,13 @@ func New(cfg Config, store Store) (*Machine, error) {
 		return m, nil
 	}
 	m.pledge = &record{}
-	if err := json.Unmarshal(raw, m.pledge); err != nil || !m.pledge.Proposal.valid() {
+	if err := json.Unmarshal(raw, m.pledge); err != nil || !m.pledge.Proposal.isValid() {
 		return nil, errors.New("bootstrap: the file \"pledge\" is invalid: if this node was never part of a cluster, delete the file and start again")
 	}
 	switch {
-	case m.clusterID != "", m.own() && slices.Contains(m.withdrawn, m.pledge.Proposal.Number):
+	case m.clusterID != "", m.isProposer() && slices.Contains(m.withdrawn, m.pledge.Proposal.Number):
 		err = m.release() // a crash interrupted the last step
-	case m.own() && !m.pledge.Decided && !m.pledge.Proposal.has(cfg.Self):
+	case m.isProposer() && !m.pledge.Decided && !m.pledge.Proposal.has(cfg.Self):
 		err = m.withdraw() // this node's address has changed
 	}
 	return m, err
@@ -162,11 +162,11 @@ func (m *Machine) Tick(now time.Time, view View) ([]Send, error) {
 	if m.storeErr != nil || m.clusterID != "" {
 		return nil, m.storeErr
 	}
-	if m.pending() && m.deadline.IsZero() {
+	if m.hasPendingProposal() && m.deadline.IsZero() {
 		m.deadline = now.Add(withdrawAfter + m.cfg.Jitter(withdrawJitter))
 	}
 	_, exists := m.Member()
-	if m.pending() && (exists || !now.Before(m.deadline)) {
+	if m.hasPendingProposal() && (exists || !now.Before(m.deadline)) {
 		m.failures++
 		m.pause = now.Add(m.backoff())
 		if err := m.withdraw(); err != nil {
@@ -211,7 +211,7 @@ func (m *Machine) requests(view View) []Send {
 		return m.statusRound(view)
 	case m.pledge.Decided:
 		return nil
-	case m.own():
+	case m.isProposer():
 		return m.askRound()
 	}
 	p := m.pledge.Proposal
@@ -256,13 +256,13 @@ func (m *Machine) request(kind Kind) Request {
 	return Request{Kind: kind, From: m.cfg.Self, Cluster: m.cfg.Cluster, Expect: m.cfg.Expect}
 }
 
-// own reports whether this instance made the proposal that it pledged to.
-func (m *Machine) own() bool {
+// isProposer reports whether this instance made the proposal that it pledged to.
+func (m *Machine) isProposer() bool {
 	return m.pledge != nil && m.pledge.Proposal.Proposer.Instance == m.cfg.Self.Instance
 }
 
-// pending reports whether this instance has an undecided proposal.
-func (m *Machine) pending() bool { return m.own() && !m.pledge.Decided }
+// hasPendingProposal reports whether this instance has an undecided proposal.
+func (m *Machine) hasPendingProposal() bool { return m.isProposer() && !m.pledge.Decided }
 
 func (m *Machine) save(r record) error {
 	raw, err := json.Marshal(r)

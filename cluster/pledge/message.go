@@ -24,7 +24,7 @@ type Proposal struct {
 	Expect    int           `json:"expect"`     // number of servers
 	Proposer  Server        `json:"proposer"`
 	Servers   []Server      `json:"servers"`             // sorted by node id, proposer first
-	Heartbeat time.Duration `json:"heartbeat,omitempty"` // longest that any of them needs
+	Heartbeat time.Duration `json:"heartbeat,omitempty"` // the longest timeout that any of the servers needs
 }
 
 // Allows reports whether a node that has pledged to p accepts raft messages from
@@ -43,8 +43,8 @@ func (p Proposal) equal(q Proposal) bool {
 		p.Expect == q.Expect && p.Proposer == q.Proposer && p.Heartbeat == q.Heartbeat
 }
 
-// valid reports whether a received proposal is complete and consistent.
-func (p Proposal) valid() bool {
+// isValid reports whether a received proposal is complete and consistent.
+func (p Proposal) isValid() bool {
 	sorted := slices.IsSortedFunc(p.Servers, byNode) &&
 		len(slices.CompactFunc(slices.Clone(p.Servers), func(a, b Server) bool { return a.NodeID == b.NodeID })) == p.Expect
 	possible := p.Heartbeat == 0 || p.Heartbeat == tuning.Step(p.Heartbeat)
@@ -106,7 +106,7 @@ type Answer struct {
 	Cluster   string        `json:"cluster"`
 	ClusterID string        `json:"cluster_id,omitempty"` // set if the node is a member
 	Expect    int           `json:"expect"`
-	Heartbeat time.Duration `json:"heartbeat,omitempty"` // shortest that it can sustain
+	Heartbeat time.Duration `json:"heartbeat,omitempty"` // the shortest timeout that the node can sustain
 	PledgedTo *Server       `json:"pledged_to,omitempty"`
 	Outcome   Outcome       `json:"outcome,omitempty"`
 	Code      string        `json:"code,omitempty"`
@@ -116,7 +116,7 @@ type Answer struct {
 // Send is a request and its destination.
 type Send struct {
 	To       string // address of a node port
-	Instance string // that must answer there; "" = any, for KindStatus
+	Instance string // the instance that must answer; "" = any, for KindStatus
 	Request  Request
 }
 

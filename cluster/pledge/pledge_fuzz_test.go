@@ -129,7 +129,7 @@ func handleOne(t *testing.T, m *Machine, store Store, text []byte) {
 	if answer.Outcome == Refused && before != after {
 		t.Errorf("%s was refused (%s) and changed\n%s to\n%s", text, answer.Text, before, after)
 	}
-	if p, ok := m.Pledge(); ok && (!p.has(fuzzSelf) || !p.valid() || p.Cluster != "blue") {
+	if p, ok := m.Pledge(); ok && (!p.has(fuzzSelf) || !p.isValid() || p.Cluster != "blue") {
 		t.Errorf("after %s the node has pledged to %+v", text, p)
 	}
 	if p, ok := m.Pledge(); ok && p.Heartbeat != 0 && p.Heartbeat != tuning.Step(p.Heartbeat) {

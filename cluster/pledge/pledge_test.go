@@ -73,7 +73,7 @@ func TestLowerIDWins(t *testing.T) {
 	w := started(4, 3)
 	w.sees(1, 2, 3)
 	w.peers[0].m, w.peers[3].m = nil, nil
-	w.peers[1].m.answers["n4"] = received{answer: Answer{From: w.peers[3].self, Cluster: "blue", Expect: 3}, at: w.now}
+	w.peers[1].m.answers["n4"] = timedAnswer{answer: Answer{From: w.peers[3].self, Cluster: "blue", Expect: 3}, at: w.now}
 	w.settle(2 * time.Second)
 	first, ok := w.peers[1].m.Pledge()
 	if !ok || first.Proposer.NodeID != "n2" {
@@ -369,8 +369,8 @@ func TestDecidedIsFinal(t *testing.T) {
 	}
 }
 
-// A node that only joins must soon ask its seed less often than a founder does, since
-// there may be many such nodes. Both wait for twenty seconds.
+// A node that only joins must soon ask its seed less often than a bootstrap server does, since there may
+// be many such nodes. Both wait for twenty seconds.
 func TestJoinersAskLessOften(t *testing.T) {
 	requests := func(expect int) (sent int) {
 		m, err := New(Config{Self: fuzzSelf, Cluster: "blue", Expect: expect, Jitter: func(time.Duration) time.Duration { return 0 }}, new(memStore))

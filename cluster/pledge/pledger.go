@@ -20,13 +20,13 @@ func (m *Machine) Handle(request Request) (Answer, error) {
 		text = fmt.Sprintf("node %s belongs to cluster %q, not %q: check the seeds and --cluster", m.cfg.Self.NodeID, m.cfg.Cluster, request.Cluster)
 	case request.Kind == KindStatus:
 	case request.Kind == KindAsk && request.Proposal != nil:
-		code, text, err = m.ask(request.From, *request.Proposal)
+		code, text, err = m.handleAsk(request.From, *request.Proposal)
 		outcome = Pledged
 	case request.Kind == KindRelease:
-		code, text, err = m.releaseFor(request.From, request.Number)
+		code, text, err = m.handleRelease(request.From, request.Number)
 		outcome = Released
 	case request.Kind == KindQuery:
-		outcome = m.query(request.Number)
+		outcome = m.handleQuery(request.Number)
 	default:
 		code, text = CodeInvalid, fmt.Sprintf("node %s does not know requests of kind %q", m.cfg.Self.NodeID, request.Kind)
 	}
@@ -51,20 +51,20 @@ func (m *Machine) answer(outcome Outcome, code, text string) Answer {
 	return a
 }
 
-// ask pledges to p, or returns the reason for refusing.
-func (m *Machine) ask(from Server, p Proposal) (code, text string, err error) {
+// handleAsk pledges to p, or returns the reason for refusing.
+func (m *Machine) handleAsk(from Server, p Proposal) (code, text string, err error) {
 	self := m.cfg.Self
 	switch {
 	case m.clusterID != "":
 		return CodeMember, fmt.Sprintf("node %s is a member of cluster id %s: join it", self.NodeID, m.clusterID), nil
-	case !p.valid() || p.Cluster != m.cfg.Cluster || p.Proposer != from || from.Instance == self.Instance:
+	case !p.isValid() || p.Cluster != m.cfg.Cluster || p.Proposer != from || from.Instance == self.Instance:
 		return CodeInvalid, "the proposal is invalid", nil
 	case p.Expect != m.cfg.Expect:
 		return CodeMixedExpect, fmt.Sprintf("node %s has --bootstrap-expect %d, not %d: use the same value on all servers", self.NodeID, m.cfg.Expect, p.Expect), nil
 	case !p.has(self):
 		return CodeInvalid, fmt.Sprintf("the proposal does not contain node %s with its current instance and address", self.NodeID), nil
 	}
-	if m.pending() && from.NodeID < self.NodeID {
+	if m.hasPendingProposal() && from.NodeID < self.NodeID {
 		if err := m.withdraw(); err != nil {
 			return "", "", err
 		}
@@ -78,23 +78,23 @@ func (m *Machine) ask(from Server, p Proposal) (code, text string, err error) {
 	return "", "", nil
 }
 
-// releaseFor releases the pledge to a proposal that its proposer has withdrawn.
-func (m *Machine) releaseFor(from Server, number string) (code, text string, err error) {
+// handleRelease releases the pledge to a proposal that its proposer has withdrawn.
+func (m *Machine) handleRelease(from Server, number string) (code, text string, err error) {
 	if m.pledge == nil || m.pledge.Proposal.Number != number {
 		return "", "", nil
 	}
-	if m.own() || from.Instance != m.pledge.Proposal.Proposer.Instance {
+	if m.isProposer() || from.Instance != m.pledge.Proposal.Proposer.Instance {
 		return CodeNotProposer, "only the instance that made a proposal can withdraw it", nil
 	}
 	return "", "", m.release()
 }
 
-// query returns the state of a proposal of this instance.
-func (m *Machine) query(number string) Outcome {
+// handleQuery returns the state of a proposal of this instance.
+func (m *Machine) handleQuery(number string) Outcome {
 	switch {
 	case slices.Contains(m.withdrawn, number):
 		return Withdrawn
-	case !m.own() || m.pledge.Proposal.Number != number:
+	case !m.isProposer() || m.pledge.Proposal.Number != number:
 		return Unknown
 	case m.pledge.Decided:
 		return Decided

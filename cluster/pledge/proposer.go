@@ -44,10 +44,10 @@ func (m *Machine) candidates(now time.Time, view View) (servers []Server, waitin
 	if answer, ok := m.Member(); ok {
 		return nil, fmt.Sprintf("waiting to join through %s", answer.From.NodeID)
 	}
-	if waiting := m.seedsLeft(view.Seeds); waiting != "" {
+	if waiting := m.describePendingSeeds(view.Seeds); waiting != "" {
 		return nil, waiting
 	}
-	servers, waiting = m.eligible(now, view)
+	servers, waiting = m.eligibleServers(now, view)
 	if waiting != "" {
 		return nil, waiting
 	}
@@ -63,8 +63,8 @@ func (m *Machine) candidates(now time.Time, view View) (servers []Server, waitin
 		if !ok {
 			return nil, fmt.Sprintf("waiting for an answer from %s", s.NodeID)
 		}
-		// If it has pledged to another of these servers, that one withdraws when a node
-		// with a lower id asks.
+		// A pledge to one of the proposed servers is no obstacle: that proposer withdraws when this node, which
+		// has a lower id, asks for its pledge.
 		if to := answer.PledgedTo; to != nil && !slices.Contains(servers, *to) {
 			return nil, fmt.Sprintf("%s has pledged to the proposal of %s", s.NodeID, to.NodeID)
 		}
@@ -72,10 +72,10 @@ func (m *Machine) candidates(now time.Time, view View) (servers []Server, waitin
 	return servers, ""
 }
 
-// seedsLeft returns a text with the seeds that have yet to answer, or "". All seeds must
+// describePendingSeeds returns a text with the seeds that have yet to answer, or "". All seeds must
 // be asked before a proposal. To bootstrap alone, a node needs an answer from each,
 // because no other server's pledge could prevent a second cluster.
-func (m *Machine) seedsLeft(seeds []string) string {
+func (m *Machine) describePendingSeeds(seeds []string) string {
 	var left []string
 	for _, address := range seeds {
 		answered, asked := m.asked[address]
@@ -90,9 +90,9 @@ func (m *Machine) seedsLeft(seeds []string) string {
 	return "waiting for an answer from the seeds " + strings.Join(left, ", ")
 }
 
-// eligible returns this node and the discovered servers that may bootstrap, sorted, or a
+// eligibleServers returns this node and the discovered servers that may bootstrap, sorted, or a
 // text that says what prevents a proposal.
-func (m *Machine) eligible(now time.Time, view View) (servers []Server, waiting string) {
+func (m *Machine) eligibleServers(now time.Time, view View) (servers []Server, waiting string) {
 	servers = []Server{m.cfg.Self}
 	for _, s := range view.Servers {
 		if s.Instance == m.cfg.Self.Instance {
@@ -142,9 +142,9 @@ func (m *Machine) Answered(now time.Time, send Send, answer Answer) error {
 	if send.Request.Kind == KindStatus {
 		m.asked[send.To] = true
 	}
-	m.answers[answer.From.NodeID] = received{answer: answer, at: now}
+	m.answers[answer.From.NodeID] = timedAnswer{answer: answer, at: now}
 	if answer.Cluster == m.cfg.Cluster && (answer.ClusterID != "" || answer.From.NodeID == m.member.From.NodeID) {
-		m.member = answer // also if it is no longer a member
+		m.member = answer // this also forgets a node that is no longer a member
 	}
 	if m.pledge == nil || m.pledge.Decided {
 		return nil
@@ -152,12 +152,12 @@ func (m *Machine) Answered(now time.Time, send Send, answer Answer) error {
 	p := m.pledge.Proposal
 	switch {
 	case answer.Outcome == Pledged && send.Request.Proposal != nil && send.Request.Proposal.Number == p.Number:
-		if m.own() && p.has(answer.From) {
+		if m.isProposer() && p.has(answer.From) {
 			m.pledges[answer.From.NodeID] = true
 			return m.decide()
 		}
 	case answer.Outcome == Withdrawn && send.Request.Number == p.Number:
-		if !m.own() && answer.From.Instance == p.Proposer.Instance {
+		if !m.isProposer() && answer.From.Instance == p.Proposer.Instance {
 			return m.release()
 		}
 	}

@@ -6,14 +6,14 @@ import "github.com/holdfast-cluster/holdfast/placement"
 type CatchUp struct {
 	Node     placement.NodeID `json:"node"`
 	Instance string           `json:"instance"`
-	// Entries is how many committed entries it lacks, beside those in the snapshot that it gets.
+	// Entries is how many committed entries the follower lacks, not counting those in a snapshot that it is receiving.
 	Entries       uint64 `json:"entries"`
 	Snapshots     int    `json:"snapshots,omitempty"`      // transfers begun since it fell behind
 	SnapshotBytes int64  `json:"snapshot_bytes,omitempty"` // 0 = no snapshot is on its way
 	SnapshotDone  int64  `json:"snapshot_done,omitempty"`  // bytes
 	SendRate      int64  `json:"send_rate,omitempty"`      // bytes per second that it gets; 0 = unknown
 	WriteRate     int64  `json:"write_rate,omitempty"`     // bytes per second of new entries
-	LogDropped    bool   `json:"log_dropped,omitempty"`    // the entries that it needs exceeded the bound
+	LogDropped    bool   `json:"log_dropped,omitempty"`    // the leader has compacted entries that it needs
 	NoSnapshot    bool   `json:"no_snapshot,omitempty"`    // it needs a snapshot that the leader cannot read
 }
 

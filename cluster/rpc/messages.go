@@ -20,7 +20,7 @@ const (
 	MethodReport    = "report"   // a placement.Report of a node's copies
 	MethodAwait     = "await-content"
 	MethodProbe     = "probe"
-	MethodEcho      = "echo" // measures a link, and asks for a node's own findings
+	MethodEcho      = "echo" // a link probe; see EchoRequest
 	MethodTerm      = "term" // for linearizable reads
 	MethodHeartbeat = "pace"
 	MethodHistory   = "history"       // a block of a node's history
@@ -74,7 +74,7 @@ type PledgeAnswer struct {
 	Answer pledge.Answer   `json:"answer"`
 	Known  []pledge.Server `json:"known,omitempty"`
 
-	// A member says why a join through it would fail.
+	// A member sets the next two fields if a join through it would fail.
 	KeyMismatch placement.Code `json:"key_mismatch,omitempty"`
 	Leaderless  bool           `json:"leaderless,omitempty"`
 }
@@ -85,7 +85,8 @@ type JoinRequest struct {
 	// ListedIn is the lineage of the last state in which the process has seen itself, or "". If that state
 	// no longer lists the node, an operator has removed it.
 	ListedIn string `json:"listed_in,omitempty"`
-	// Whole is set if the node has keys with a prefix. Announce then lacks them, because a leader with an
+	// Whole is the complete announcement. It is set if [fsm.Announce.NeedsQuotaLevel], for example because a
+	// label's key has a prefix. Announce then omits what needs that feature level, because a leader with an
 	// older build would refuse the node.
 	Whole *fsm.Announce `json:"whole,omitempty"`
 	Key   *KeyProof     `json:"key,omitempty"` // nil = an older build
@@ -97,12 +98,13 @@ type JoinRequest struct {
 // committed: every older server with the node's id is removed, and the node is
 // added (docs/internals/rules.md#s14).
 //
-// An answer without an incarnation adds nothing. It lets an older build gossip, and so prove its key.
+// An answer without an incarnation does not admit the node. It only gives an older build the cluster id,
+// so that the node can prove its key by gossiping.
 type JoinAnswer struct {
 	ClusterID   string                `json:"cluster_id"`
 	Incarnation placement.Incarnation `json:"incarnation"`
 	Index       uint64                `json:"index"`               // views from this index on include the incarnation
-	Heartbeat   time.Duration         `json:"heartbeat,omitempty"` // to run with; 0 = unknown
+	Heartbeat   time.Duration         `json:"heartbeat,omitempty"` // the timeout for the node to use; 0 = unknown
 	// LevelNeeded refuses a node whose feature level is lower. The other fields are empty then.
 	LevelNeeded int `json:"level_needed,omitempty"`
 }
@@ -124,11 +126,11 @@ type AwaitRequest struct {
 type ProbeRequest struct {
 	Instance    string                `json:"instance"`
 	Incarnation placement.Incarnation `json:"incarnation"`
-	// Committed is the leader's commit index. It reaches a node also while entries do not.
+	// Committed is the leader's commit index. From it, a node that receives no entries learns that it is behind.
 	Committed uint64 `json:"committed,omitempty"`
 	// CatchingUp lists followers that are behind, or is nil. The pointer keeps requests comparable.
 	CatchingUp *[]CatchUp `json:"catching_up,omitempty"`
-	// Clock lets the node count down while the log is idle. An older leader leaves it out.
+	// Clock tells the node the cluster time, which it cannot learn from an idle log. An older leader leaves it out.
 	Clock ClockReading `json:"clock,omitzero"`
 	// Scorers has the names of the voters' scorers, as far as the leader knows them.
 	Scorers *map[placement.NodeID]string `json:"scorers,omitempty"` // a pointer keeps the type comparable
@@ -148,21 +150,23 @@ type ProbeAnswer struct {
 	Index uint64 `json:"index"` // last entry in its log
 	// Scorer is the name of its scorer. An older build leaves it out.
 	Scorer string `json:"scorer,omitempty"`
-	// Received is how many bytes it has of the snapshot that it is receiving.
+	// Received is how many bytes the node has of the snapshot that it is receiving.
 	Received int64 `json:"received,omitempty"`
-	// Heartbeat is that with which its raft runs. An older build leaves it out.
+	// Heartbeat is the node's current raft heartbeat timeout. An older build leaves it out.
 	Heartbeat time.Duration `json:"heartbeat,omitempty"`
 }
 
-// EchoPadding is more than fits one packet, so that a link which loses large packets is noticed.
+// EchoPadding is the size of a link probe's padding, in bytes. It exceeds one packet, so that a link which
+// loses large packets is noticed.
 const EchoPadding = 2000
 
-// EchoRequest asks a node how it fares (docs/internals/rules.md#s33).
+// EchoRequest is a link probe. Its round trip measures the network, and its answer reports the node's disk
+// delays and conditions (docs/internals/rules.md#s33).
 type EchoRequest struct {
 	Padding string `json:"padding,omitempty"` // to be sent back
 	Peer    string `json:"peer,omitempty"`    // if set: only measure the link to this instance
 
-	Links *LinkFaults `json:"links,omitempty"` // if set: those of the caller, which only asks who leads
+	Links *LinkFaults `json:"links,omitempty"` // if set: the caller's faults; the answer only names the leader
 }
 
 // LinkFaults says why each of a node's channels to the others fails. A text is empty if it works.
@@ -172,11 +176,11 @@ type LinkFaults struct {
 	Calls  string `json:"calls,omitempty"`
 }
 
-// EchoAnswer is sent at once, whatever the disk does.
+// EchoAnswer is the answer to a link probe. The node sends it without waiting for its disk.
 type EchoAnswer struct {
 	Padding    string                             `json:"padding,omitempty"`
 	Disk       DiskTimes                          `json:"disk"`
-	Conditions map[placement.ConditionKind]string `json:"conditions,omitempty"` // what it has found wrong with itself
+	Conditions map[placement.ConditionKind]string `json:"conditions,omitempty"` // detected by the node itself
 	PeerTook   time.Duration                      `json:"peer_took,omitempty"`
 
 	PeerFailure string `json:"peer_failure,omitempty"` // why the peer has not answered
@@ -208,7 +212,7 @@ type LeaseRequest struct {
 	Check       string                `json:"check,omitempty"`    // health check of its service
 }
 
-// LeaseAnswer renews a lease. It counts once the process has acted on the state at Index.
+// LeaseAnswer renews a lease. The renewal takes effect once the process has acted on the state at Index.
 type LeaseAnswer struct {
 	Lineage string        `json:"lineage"`
 	Index   uint64        `json:"index"`
@@ -283,12 +287,15 @@ type HeartbeatAnswer struct {
 	Fixed   bool          `json:"fixed,omitempty"` // its operator has chosen the heartbeat, so it counts even in a minority
 	// Receiving reports whether the server is receiving a snapshot.
 	Receiving bool `json:"receiving,omitempty"`
-	// Lost is the instance of its leader if no stream from that is open. LastIndex is the end of its log.
+	// Lost is the instance of the server's leader, if all streams from that leader have closed. LastIndex is
+	// the server's last log index.
 	Lost      string `json:"lost,omitempty"`
 	LastIndex uint64 `json:"last_index,omitempty"`
-	// Silence reports whether it has listened for a whole heartbeat timeout, and has heard nothing from a leader.
+	// Silence reports whether the server has listened for a whole heartbeat timeout, and has heard nothing
+	// from a leader.
 	Silence bool `json:"silence,omitempty"`
-	// Candidate reports whether it asks for votes. Term is its term, or the one for which it is about to stand.
+	// Candidate reports whether the server asks for votes. Term is its term, or the one for which it is about
+	// to stand.
 	Candidate bool   `json:"candidate,omitempty"`
 	Term      uint64 `json:"term,omitempty"`
 }

@@ -1,6 +1,7 @@
-// Package wait provides ways to wait: a [Notifier] for changes, [Sleep] and [Backoff] for time.
+// Package wait is a part of a Holdfast node: it provides [Notifier] to wait for changes, and [Sleep] and
+// [Backoff] to wait between retries.
 //
-// This package is a part of a node. To run a node in your program, use package agent.
+// To run a node in your program, use package agent.
 package wait
 
 import (

@@ -7,7 +7,7 @@ import (
 )
 
 // Log is a log store that puts off the compaction of entries which a follower needs. raft asks for the
-// first index before each compaction, so a later one deletes them.
+// first index before each compaction, so a later compaction deletes those entries.
 type Log struct {
 	raft.LogStore
 	Tracker *Tracker
@@ -21,7 +21,7 @@ type Log struct {
 
 // StoreLogs implements raft.LogStore.
 func (l *Log) StoreLogs(entries []*raft.Log) error {
-	l.Tracker.stored(entries)
+	l.Tracker.recordStored(entries)
 	return l.LogStore.StoreLogs(entries)
 }
 
@@ -35,14 +35,14 @@ func (l *Log) DeleteRange(from, to uint64) error {
 	if kept == from {
 		return nil
 	}
-	l.Tracker.dropped(kept)
+	l.Tracker.recordCompaction(kept)
 	return l.LogStore.DeleteRange(from, kept-1)
 }
 
 // firstKept returns the first index of a range that must not be deleted, or the one after the range.
 func (l *Log) firstKept(from, to uint64) (uint64, error) {
 	kept := to + 1
-	needs := l.Tracker.needs(l.Term())
+	needs := l.Tracker.neededEntries(l.Term())
 	if len(needs) == 0 {
 		return kept, nil
 	}
@@ -52,7 +52,8 @@ func (l *Log) firstKept(from, to uint64) (uint64, error) {
 	}
 	affordable, err := l.Affordable()
 	for _, n := range needs {
-		// A follower that is before the log is about to get a snapshot, which may not be the newest.
+		// A follower that needs entries from before the start of the log is about to get a snapshot. That may not
+		// be the newest snapshot, so the follower may need the whole log.
 		index := max(n.index, from)
 		if index+affordable >= last {
 			kept = min(kept, index)
@@ -64,10 +65,11 @@ func (l *Log) firstKept(from, to uint64) (uint64, error) {
 // Extended reports whether the last compaction has kept entries for a follower.
 func (l *Log) Extended() bool { return l.extended.Load() }
 
-// SnapshotsInUse returns the indexes of the snapshots from which followers have yet to go on.
+// SnapshotsInUse returns the indexes of the snapshots that were sent to followers which have not resumed
+// log replication yet.
 func (l *Log) SnapshotsInUse() []uint64 {
 	var indexes []uint64
-	for _, n := range l.Tracker.needs(l.Term()) {
+	for _, n := range l.Tracker.neededEntries(l.Term()) {
 		if n.onSnapshot {
 			indexes = append(indexes, n.index)
 		}

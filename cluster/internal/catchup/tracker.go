@@ -18,8 +18,8 @@ const (
 	slowRequest    = 3 * time.Second
 
 	reportAfter = 3 * time.Second  // a shorter delay is not worth a report
-	reportFor   = 15 * time.Second // after the last answer of a follower
-	keepFor     = time.Minute      // the same for its entries, so that it may restart
+	reportFor   = 15 * time.Second // how long a silent follower is still reported
+	keepFor     = time.Minute      // how long entries are kept for a silent follower, which may be restarting
 	receivedFor = 5 * time.Second  // how long a follower's own count of bytes is used
 	rateWindow  = 30 * time.Second // the shortest time over which rates are measured
 
@@ -38,12 +38,12 @@ type Tracker struct {
 // follower is a server that is behind.
 type follower struct {
 	rpc.CatchUp
-	index uint64 // of the last entry that it has, or will have with its snapshot
+	index uint64 // the follower's last log index, or that of the snapshot being sent
 	// onSnapshot reports whether index is that of a snapshot.
 	onSnapshot bool
 	since      time.Time
-	heard      time.Time
-	received   int64 // bytes of the snapshot, by its own count
+	heardAt    time.Time
+	received   int64 // bytes of the snapshot, as the follower has reported
 	receivedAt time.Time
 	window     window
 }
@@ -65,7 +65,7 @@ func sentBytes(entries []*raft.Log) (n int64) {
 // track returns the record of a follower that has just shown that it runs. The caller holds t.mu.
 func (t *Tracker) track(id raft.ServerID, term uint64) *follower {
 	if term < t.term {
-		return new(follower) // a late request
+		return new(follower) // a request from an earlier term: the record is discarded
 	}
 	if term > t.term || t.followers == nil {
 		t.term = term
@@ -76,14 +76,14 @@ func (t *Tracker) track(id raft.ServerID, term uint64) *follower {
 		f = &follower{since: time.Now(), window: t.newWindow()}
 		t.followers[id] = f
 	}
-	f.heard = time.Now()
+	f.heardAt = time.Now()
 	return f
 }
 
 func (t *Tracker) newWindow() window { return window{began: time.Now(), written: t.written} }
 
-// count adds bytes that were sent to f. The caller holds t.mu.
-func (t *Tracker) count(f *follower, bytes int64) {
+// recordSent adds bytes that were sent to f. The caller holds t.mu.
+func (t *Tracker) recordSent(f *follower, bytes int64) {
 	f.window.sent += bytes
 	took := time.Since(f.window.began)
 	if took < rateWindow {
@@ -102,10 +102,10 @@ func (t *Tracker) Heard(id raft.ServerID) {
 	if f == nil {
 		return
 	}
-	if time.Since(f.heard) > reportFor {
-		f.window = t.newWindow() // its absence says nothing about its link
+	if time.Since(f.heardAt) > reportFor {
+		f.window = t.newWindow() // do not let the downtime lower the measured rate
 	}
-	f.heard = time.Now()
+	f.heardAt = time.Now()
 }
 
 // Appended records a follower's answer to entries. committed is the leader's commit index.
@@ -126,11 +126,11 @@ func (t *Tracker) Appended(
 	f := t.track(id, asked.Term)
 	f.index = index
 	f.onSnapshot = false
-	t.count(f, sentBytes(asked.Entries))
+	t.recordSent(f, sentBytes(asked.Entries))
 }
 
-// Transfer is the data of a snapshot on its way to a follower. It counts from the first Read on,
-// because raft also tries followers that are down.
+// Transfer is the data of a snapshot on its way to a follower. The follower is tracked only from the first
+// Read on, because raft also tries followers that are down.
 type Transfer struct {
 	Tracker *Tracker
 	To      raft.ServerID
@@ -151,7 +151,7 @@ func (x *Transfer) Read(b []byte) (int, error) {
 	x.Tracker.mu.Lock()
 	defer x.Tracker.mu.Unlock()
 	x.follower.SnapshotDone += int64(n)
-	x.Tracker.count(x.follower, int64(n))
+	x.Tracker.recordSent(x.follower, int64(n))
 	return n, err
 }
 
@@ -191,12 +191,12 @@ func (t *Tracker) Received(id raft.ServerID, bytes int64) {
 	}
 }
 
-// current returns the followers that are behind in a term, and forgets silent ones. The caller holds t.mu.
-func (t *Tracker) current(term uint64) map[raft.ServerID]*follower {
+// laggingFollowers returns the followers that are behind in a term, and forgets silent ones. The caller holds t.mu.
+func (t *Tracker) laggingFollowers(term uint64) map[raft.ServerID]*follower {
 	if term != t.term {
 		return nil
 	}
-	maps.DeleteFunc(t.followers, func(_ raft.ServerID, f *follower) bool { return time.Since(f.heard) > keepFor })
+	maps.DeleteFunc(t.followers, func(_ raft.ServerID, f *follower) bool { return time.Since(f.heardAt) > keepFor })
 	return t.followers
 }
 
@@ -206,9 +206,9 @@ func (t *Tracker) Progress(term, committed uint64) []rpc.CatchUp {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var all []rpc.CatchUp
-	for _, id := range slices.Sorted(maps.Keys(t.current(term))) {
+	for _, id := range slices.Sorted(maps.Keys(t.laggingFollowers(term))) {
 		f := t.followers[id]
-		if time.Since(f.since) < reportAfter || time.Since(f.heard) > reportFor {
+		if time.Since(f.since) < reportAfter || time.Since(f.heardAt) > reportFor {
 			continue
 		}
 		c := f.CatchUp
@@ -222,27 +222,27 @@ func (t *Tracker) Progress(term, committed uint64) []rpc.CatchUp {
 	return all
 }
 
-// need is the first entry that the log must keep for a follower. That is the last one that it has,
-// because raft reads its term.
-type need struct {
+// neededEntry is the first entry that the log must keep for a follower. That is the follower's last entry, whose
+// term raft reads for the next AppendEntries request.
+type neededEntry struct {
 	index      uint64
 	onSnapshot bool
 }
 
-func (t *Tracker) needs(term uint64) []need {
+func (t *Tracker) neededEntries(term uint64) []neededEntry {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	var all []need
-	for _, f := range t.current(term) {
+	var all []neededEntry
+	for _, f := range t.laggingFollowers(term) {
 		if !f.LogDropped {
-			all = append(all, need{f.index, f.onSnapshot})
+			all = append(all, neededEntry{f.index, f.onSnapshot})
 		}
 	}
 	return all
 }
 
-// dropped records that the entries before an index are gone.
-func (t *Tracker) dropped(before uint64) {
+// recordCompaction records that the entries before an index are gone.
+func (t *Tracker) recordCompaction(before uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, f := range t.followers {
@@ -252,7 +252,7 @@ func (t *Tracker) dropped(before uint64) {
 	}
 }
 
-func (t *Tracker) stored(entries []*raft.Log) {
+func (t *Tracker) recordStored(entries []*raft.Log) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.written += sentBytes(entries)

@@ -26,13 +26,14 @@ type Config struct {
 	Logger     hclog.Logger
 }
 
-// Comparer answers the leader's calls, and makes them while this node leads.
+// Comparer compares the servers' replicated states while this node leads, and answers the leader's
+// requests for this node's digest.
 type Comparer struct {
 	cfg     Config
 	replica replica
 
-	summed atomic.Uint64 // index of the last digest that this node gave
-	told   chan struct{} // size 1: there is a new result
+	lastDigestIndex atomic.Uint64 // index of the last digest that this node gave
+	newResult       chan struct{} // size 1: there is a new result
 
 	result atomic.Pointer[Result]
 	mu     sync.Mutex // held while the result changes
@@ -47,7 +48,9 @@ func New(cfg Config) *Comparer {
 		StateDiffers:      cmp.Or(m.StateDiffers, none.StateDiffers),
 		ReplicasDiffering: cmp.Or(m.ReplicasDiffering, none.ReplicasDiffering),
 	}
-	c := &Comparer{cfg: cfg, replica: replica{view: cfg.Consensus.View, digest: hexDigest}, told: make(chan struct{}, 1)}
+	c := &Comparer{
+		cfg: cfg, replica: replica{view: cfg.Consensus.View, digest: hexDigest}, newResult: make(chan struct{}, 1),
+	}
 	c.result.Store(new(Result))
 	return c
 }
@@ -58,18 +61,18 @@ func (c *Comparer) Result() Result { return *c.result.Load() }
 // BeforeApply must be called before each entry is applied.
 func (c *Comparer) BeforeApply() { c.replica.beforeApply() }
 
-// AnswerKeep answers the first call of a round.
+// AnswerKeep handles the first call of a comparison: it starts to retain the view that will be hashed.
 func (c *Comparer) AnswerKeep(_ context.Context, _ transport.Identity, q KeepRequest) (KeepAnswer, error) {
 	c.replica.keep(q.Until)
 	return KeepAnswer{Known: c.Result()}, nil
 }
 
-// AnswerSum answers the second call of a round.
+// AnswerSum handles the second call of a comparison: it returns the digest of the state at an index.
 func (c *Comparer) AnswerSum(ctx context.Context, _ transport.Identity, q SumRequest) (SumAnswer, error) {
 	a, err := c.replica.sum(ctx, q.Index)
 	a.Instance = c.cfg.Consensus.Instance()
 	if a.Digest != "" {
-		c.summed.Store(q.Index)
+		c.lastDigestIndex.Store(q.Index)
 		c.cfg.Metrics.StateComparisons.Add(1)
 	}
 	return a, err
@@ -78,7 +81,8 @@ func (c *Comparer) AnswerSum(ctx context.Context, _ transport.Identity, q SumReq
 // logEvery is how often a node repeats in its log that states differ.
 const logEvery = 10 * time.Minute
 
-// AnswerTell answers the third call of a round. It ignores the result of a replaced leader.
+// AnswerTell handles the third call of a comparison: it stores and logs the result. It ignores the result
+// of a replaced leader.
 func (c *Comparer) AnswerTell(_ context.Context, _ transport.Identity, r Result) (struct{}, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -87,10 +91,10 @@ func (c *Comparer) AnswerTell(_ context.Context, _ transport.Identity, r Result)
 		return struct{}{}, nil
 	}
 	c.result.Store(&r)
-	chans.Signal(c.told)
+	chans.Signal(c.newResult)
 
 	own, message := 0.0, "the states of servers differ"
-	if has(Server{Instance: c.cfg.Consensus.Instance()})(r.Differ) {
+	if containsServer(Server{Instance: c.cfg.Consensus.Instance()})(r.Differ) {
 		own, message = 1, "the state of this node differs from that of the majority"
 	}
 	c.cfg.Metrics.StateDiffers.Set(own)

@@ -4,17 +4,19 @@ import (
 	"context"
 )
 
-// Preserve makes the majority's state outlast its log, until ctx ends. A fault that makes replicas
-// differ may also have overwritten entries that the majority had applied. Its servers would then
-// change sides at a restart, and a server that rejoins would replay the wrong entries. So each of
-// them compacts its log once for each finding.
+// Preserve snapshots this node's state and compacts its log whenever a comparison finds a new difference
+// and this node is in the majority. It runs until ctx ends.
+//
+// The fault that made n3 differ from n1 and n2 may also have overwritten log entries that n1 and n2 had
+// already applied. Without a snapshot, n1 and n2 would replay the wrong entries at their next restart, and
+// so would a server that rejoins.
 func (c *Comparer) Preserve(ctx context.Context) error {
 	preserved := ""
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-c.told:
+		case <-c.newResult:
 		}
 		switch r := c.Result(); {
 		case len(r.Differ) == 0:
@@ -33,5 +35,6 @@ func (c *Comparer) Preserve(ctx context.Context) error {
 
 // inMajority reports whether this node took part in the round of a result, and is no suspect.
 func (c *Comparer) inMajority(r *Result) bool {
-	return c.summed.Load() == r.Index && !has(Server{Instance: c.cfg.Consensus.Instance()})(r.Suspects())
+	return c.lastDigestIndex.Load() == r.Index &&
+		!containsServer(Server{Instance: c.cfg.Consensus.Instance()})(r.Suspects())
 }

@@ -32,12 +32,12 @@ type replica struct {
 	expiry *time.Timer
 
 	hashing sync.Mutex // held while a digest is computed
-	last    known
+	last    cachedDigest
 }
 
-// known is the digest of a view.
-type known struct {
-	view    <-chan struct{} // its Next, which identifies it without keeping its memory
+// cachedDigest is the last digest that was computed.
+type cachedDigest struct {
+	view    <-chan struct{} // the view's Next channel, which identifies the view without retaining it
 	digest  string
 	expires time.Time
 }
@@ -47,7 +47,8 @@ func hexDigest(v *fsm.View) (string, error) {
 	return hex.EncodeToString(sum[:]), err
 }
 
-// keep makes the replica keep its last view with a cluster time up to until. Never releases it.
+// keep makes the replica keep its last view with a cluster time up to until. Passing [placement.Never]
+// releases the view.
 func (r *replica) keep(until placement.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -68,7 +69,7 @@ func (r *replica) beforeApply() {
 	}
 }
 
-// views returns the present view, and the last one up to the time of keep. The latter may be nil.
+// views returns the current view, and the last view whose cluster time is at most r.until, which may be nil.
 func (r *replica) views() (present, kept *fsm.View) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -98,15 +99,15 @@ func (r *replica) sum(ctx context.Context, index uint64) (SumAnswer, error) {
 			return a, err
 		}
 		a.Took = time.Since(began)
-		r.last = known{v.Next(), digest, began.Add(idleShare * min(a.Took, time.Minute))}
+		r.last = cachedDigest{v.Next(), digest, began.Add(idleShare * min(a.Took, time.Minute))}
 	}
 	a.Digest = r.last.digest
 	return a, nil
 }
 
-// await waits until ok is true of the present view, for at most that long.
-func (r *replica) await(ctx context.Context, most time.Duration, ok func(*fsm.View) bool) {
-	ctx, cancel := context.WithTimeout(ctx, most)
+// await waits until ok returns true for the current view, the timeout passes, or ctx ends.
+func (r *replica) await(ctx context.Context, timeout time.Duration, ok func(*fsm.View) bool) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for v := r.view(); !ok(v) && ctx.Err() == nil; v = r.view() {
 		select {

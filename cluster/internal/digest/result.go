@@ -17,14 +17,13 @@ type Server struct {
 // Result is what the rounds so far have found. It must not be changed.
 type Result struct {
 	Term     uint64 `json:"term"`     // of the leader of the last round; 0 = there was none
-	Index    uint64 `json:"index"`    // at which it compared
+	Index    uint64 `json:"index"`    // log index at which the states were compared
 	Compared int    `json:"compared"` // servers that took part
 	// Took is how long the slowest server took for its digest.
 	Took time.Duration `json:"took,omitempty"`
 	// Differ has the servers whose state differs from that of a majority.
 	Differ []Server `json:"differ,omitempty"`
-	// Undecided has groups of servers. Those of a group agree, the groups differ, and none is a
-	// majority.
+	// Undecided groups the servers by state, if their states differ and no state has a majority.
 	Undecided [][]Server `json:"undecided,omitempty"`
 }
 
@@ -79,32 +78,32 @@ type ballot struct {
 	state string // equal for equal states; "" = it did not take part
 }
 
-// judge returns what is known after a round. A majority is more than half of the voters and of the
-// standbys that took part: an absent voter might side with anybody.
+// judge combines the previous result with the ballots of a new comparison. A majority is more than half of
+// the voters and of the standbys that took part: an absent voter might side with anybody.
 func judge(before *Result, ballots []ballot) Result {
 	groups, electorate := tally(ballots)
 	after := Result{Compared: len(slices.Concat(groups...))}
 	member := func(s Server) bool {
 		return slices.ContainsFunc(ballots, func(b ballot) bool { return b.Instance == s.Instance })
 	}
-	absent := func(s Server) bool { return member(s) && !slices.ContainsFunc(groups, has(s)) }
+	absent := func(s Server) bool { return member(s) && !slices.ContainsFunc(groups, containsServer(s)) }
 
 	if len(groups) > 0 && 2*len(groups[0]) > electorate {
-		after.Differ = slices.Concat(slices.Concat(groups[1:]...), only(before.Differ, absent))
+		after.Differ = slices.Concat(slices.Concat(groups[1:]...), filterServers(before.Differ, absent))
 		for _, g := range before.Undecided {
-			if !slices.ContainsFunc(g, func(s Server) bool { return has(s)(groups[0]) }) {
-				after.Differ = append(after.Differ, only(g, absent)...)
+			if !slices.ContainsFunc(g, func(s Server) bool { return containsServer(s)(groups[0]) }) {
+				after.Differ = append(after.Differ, filterServers(g, absent)...)
 			}
 		}
 		slices.SortFunc(after.Differ, byNode)
 		return after
 	}
 
-	// Without a majority, nobody is cleared, and what one has found is not put in doubt.
-	after.Differ = only(before.Differ, member)
-	after.Undecided = onlyIn(groups, func(s Server) bool { return !has(s)(after.Differ) })
+	// Without a majority, the servers that an earlier majority found to differ stay listed.
+	after.Differ = filterServers(before.Differ, member)
+	after.Undecided = filterGroups(groups, func(s Server) bool { return !containsServer(s)(after.Differ) })
 	if len(after.Undecided) < 2 {
-		after.Undecided = onlyIn(before.Undecided, member)
+		after.Undecided = filterGroups(before.Undecided, member)
 	}
 	if len(after.Undecided) < 2 {
 		after.Undecided = nil
@@ -133,15 +132,15 @@ func tally(ballots []ballot) (groups [][]Server, electorate int) {
 
 func byNode(a, b Server) int { return cmp.Compare(a.Node, b.Node) }
 
-// has returns a function that reports whether a group contains s.
-func has(s Server) func([]Server) bool {
+// containsServer returns a function that reports whether a group contains s.
+func containsServer(s Server) func([]Server) bool {
 	return func(group []Server) bool {
 		return slices.ContainsFunc(group, func(other Server) bool { return other.Instance == s.Instance })
 	}
 }
 
-// only returns the servers for which keep is true.
-func only(servers []Server, keep func(Server) bool) (kept []Server) {
+// filterServers returns the servers for which keep is true.
+func filterServers(servers []Server, keep func(Server) bool) (kept []Server) {
 	for _, s := range servers {
 		if keep(s) {
 			kept = append(kept, s)
@@ -150,10 +149,10 @@ func only(servers []Server, keep func(Server) bool) (kept []Server) {
 	return kept
 }
 
-// onlyIn applies only to each group, and leaves out those that become empty.
-func onlyIn(groups [][]Server, keep func(Server) bool) (kept [][]Server) {
+// filterGroups filters each group, and leaves out the groups that become empty.
+func filterGroups(groups [][]Server, keep func(Server) bool) (kept [][]Server) {
 	for _, g := range groups {
-		if g = only(g, keep); g != nil {
+		if g = filterServers(g, keep); g != nil {
 			kept = append(kept, g)
 		}
 	}

@@ -17,14 +17,14 @@ import (
 )
 
 const (
-	// The pause between rounds is busyShare times as long as the slowest server took for its
-	// digest, within these limits. The upper one is for a server that was suspended meanwhile.
+	// The pause between rounds is busyShare times as long as the slowest server took for its digest, within
+	// these limits. The upper limit is for a server that was suspended meanwhile.
 	busyShare = 100
 	pauseMin  = 30 * time.Second
 	pauseMax  = 15 * time.Minute
 
-	callTimeout = 2 * time.Second // of Keep and Tell; also how far ahead the time of Keep is
-	commitMax   = time.Second     // how long the leader waits for entries of that time
+	callTimeout = 2 * time.Second // of the calls Keep and Tell; also how far ahead KeepRequest.Until lies
+	commitMax   = time.Second     // how long the leader waits for the entries up to Until to commit
 	sumTimeout  = time.Minute
 )
 
@@ -33,7 +33,7 @@ const (
 func (c *Comparer) Run(ctx context.Context) error {
 	var took time.Duration
 	for wait.Sleep(ctx, pauseAfter(took)) {
-		took = max(c.round(ctx), c.Result().Took)
+		took = max(c.compareOnce(ctx), c.Result().Took)
 	}
 	c.replica.keep(placement.Never)
 	return nil
@@ -46,13 +46,13 @@ func pauseAfter(took time.Duration) time.Duration {
 // peer is a server during a round.
 type peer struct {
 	consensus.Server
-	answers bool // it has answered Keep
+	answers bool // the server has answered Keep
 	known   Result
 	sum     SumAnswer
 }
 
-// round compares the states once if this node leads. It returns how long the slowest digest took.
-func (c *Comparer) round(ctx context.Context) (took time.Duration) {
+// compareOnce compares the states once if this node leads. It returns how long the slowest digest took.
+func (c *Comparer) compareOnce(ctx context.Context) (took time.Duration) {
 	term, now := c.cfg.Consensus.Term(), c.cfg.LeaderTime()
 	if term == nil || now == placement.Never {
 		return 0
@@ -70,7 +70,7 @@ func (c *Comparer) round(ctx context.Context) (took time.Duration) {
 		return 0
 	}
 	answering := slices.DeleteFunc(slices.Clone(peers), func(p *peer) bool { return !p.answers })
-	each(ctx, answering, sumTimeout, func(ctx context.Context, p *peer) {
+	forEachPeer(ctx, answering, sumTimeout, func(ctx context.Context, p *peer) {
 		if a, err := ask(ctx, c, p, MethodSum, SumRequest{index}, c.AnswerSum); err == nil && a.Instance == p.Instance {
 			p.sum = a
 		}
@@ -88,8 +88,8 @@ func (c *Comparer) round(ctx context.Context) (took time.Duration) {
 	result := judge(&before, ballots)
 	result.Term, result.Index, result.Took = number, index, took
 	if c.stillLeads(ctx, term, &result) {
-		each(ctx, answering, callTimeout, func(ctx context.Context, p *peer) {
-			_, _ = ask(ctx, c, p, MethodTell, result, c.AnswerTell) // the next round tells it again
+		forEachPeer(ctx, answering, callTimeout, func(ctx context.Context, p *peer) {
+			_, _ = ask(ctx, c, p, MethodTell, result, c.AnswerTell) // the next round sends a result again
 		})
 	}
 	return took
@@ -99,7 +99,7 @@ func (c *Comparer) round(ctx context.Context) (took time.Duration) {
 // returns the index of the view.
 func (c *Comparer) keepAll(ctx context.Context, peers []*peer, until placement.Time) (index uint64, ok bool) {
 	due := time.Now().Add(callTimeout + commitMax)
-	each(ctx, peers, callTimeout, func(ctx context.Context, p *peer) {
+	forEachPeer(ctx, peers, callTimeout, func(ctx context.Context, p *peer) {
 		a, err := ask(ctx, c, p, MethodKeep, KeepRequest{until}, c.AnswerKeep)
 		p.answers, p.known = err == nil, a.Known
 	})
@@ -113,12 +113,12 @@ func (c *Comparer) keepAll(ctx context.Context, peers []*peer, until placement.T
 	return kept.Index, true
 }
 
-// ballot returns what the server's answer says. last is the last index in the leader's log after
-// that answer.
+// ballot turns the server's answer into its vote on the correct state. last is the leader's last log
+// index, read after the answer arrived.
 func (p *peer) ballot(last uint64) ballot {
 	b := ballot{Server: Server{Node: cmp.Or(string(p.Node), p.Instance), Instance: p.Instance}, voter: p.Voter}
 	switch {
-	case p.sum.Applied > last: // it has applied entries that the leader lacks; an idle cluster never reaches its index
+	case p.sum.Applied > last: // the server has entries that the leader lacks; an idle log never gets that far
 		b.state = fmt.Sprintf("ahead, at %d", p.sum.Applied)
 	case p.sum.Format == fsm.DigestFormat:
 		b.state = p.sum.Digest
@@ -126,9 +126,9 @@ func (p *peer) ballot(last uint64) ballot {
 	return b
 }
 
-// stillLeads reports whether the term in which a round began has lasted. Otherwise a server may be
-// ahead for good reason, or a restore may have replaced the state at the index. Before a result
-// raises an alarm, a majority must confirm that.
+// stillLeads reports whether the term in which a round began has lasted. Otherwise a server may be ahead
+// for good reason, or a restore may have replaced the state at the index. Before a result raises an alarm,
+// a majority must confirm that this node still leads.
 func (c *Comparer) stillLeads(ctx context.Context, term *consensus.Term, r *Result) bool {
 	if r.finding() != "" {
 		ctx, cancel := context.WithTimeout(ctx, callTimeout)
@@ -140,8 +140,8 @@ func (c *Comparer) stillLeads(ctx context.Context, term *consensus.Term, r *Resu
 	return c.cfg.Consensus.Term() == term
 }
 
-// each calls do for all peers at once, and waits for the calls.
-func each(ctx context.Context, peers []*peer, timeout time.Duration, do func(context.Context, *peer)) {
+// forEachPeer calls do for all peers at once, and waits for the calls.
+func forEachPeer(ctx context.Context, peers []*peer, timeout time.Duration, do func(context.Context, *peer)) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var calls sync.WaitGroup

@@ -16,25 +16,28 @@ import (
 // Network is a network that remembers the addresses of names. Create one with [New].
 type Network struct {
 	transport.Network
-	cache   *resolve.Cache
-	called  atomic.Bool   // a node has reached this one at its advertised address
-	met     chan struct{} // size 1: outward has been set
-	changed wait.Notifier // own has changed
+	cache      *resolve.Cache
+	wasReached atomic.Bool   // a node has reached this one at its advertised address
+	outwardSet chan struct{} // size 1: outward has been set
+	changed    wait.Notifier // own has changed
 
 	mu      sync.Mutex
-	outward netip.Addr     // this machine's end of its first stream with another machine
-	own     netip.AddrPort // for gossip
+	outward netip.Addr     // the local IP address of the first stream with another machine
+	own     netip.AddrPort // the address that this node gossips
 }
 
 // New returns a network on top of another. It starts nothing.
 func New(below transport.Network) *Network {
-	return &Network{Network: below, met: make(chan struct{}, 1), cache: resolve.New(func(ctx context.Context, host string) ([]string, error) {
-		ips, err := below.Resolve(ctx, net.JoinHostPort(host, "0"))
-		for i, addr := range ips {
-			ips[i] = hostOf(addr)
-		}
-		return ips, err
-	})}
+	return &Network{
+		Network: below, outwardSet: make(chan struct{}, 1),
+		cache: resolve.New(func(ctx context.Context, host string) ([]string, error) {
+			ips, err := below.Resolve(ctx, net.JoinHostPort(host, "0"))
+			for i, addr := range ips {
+				ips[i] = hostOf(addr)
+			}
+			return ips, err
+		}),
+	}
 }
 
 func hostOf(addr string) string {
@@ -67,10 +70,11 @@ func (n *Network) Resolve(ctx context.Context, addr string) ([]string, error) {
 	return all, err
 }
 
-// Met learns from a stream with a node of the cluster. It is for [transport.Config.OnStream].
+// Met learns this machine's IP address, and the peer's, from a stream with a node of the cluster. It is
+// for [transport.Config.OnStream].
 func (n *Network) Met(s transport.Met) {
 	if s.Targeted {
-		n.called.Store(true)
+		n.wasReached.Store(true)
 	}
 	local, remote, elsewhere := transport.Ends(s.Conn)
 	if !elsewhere {
@@ -83,7 +87,7 @@ func (n *Network) Met(s transport.Met) {
 	defer n.mu.Unlock()
 	if !n.outward.IsValid() {
 		n.outward = local
-		n.met <- struct{}{} // happens once
+		n.outwardSet <- struct{}{} // happens once
 	}
 }
 
@@ -101,7 +105,7 @@ func (n *Network) outwardIP() netip.Addr {
 	return n.outward
 }
 
-// isLocal reports whether this machine has an IP address.
+// isLocal reports whether ip is an address of this machine.
 func (n *Network) isLocal(ip netip.Addr) bool {
 	socket, err := n.ListenPacket(netip.AddrPortFrom(ip, 0).String())
 	if err == nil {

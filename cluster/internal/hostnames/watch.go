@@ -36,20 +36,20 @@ type Config struct {
 	Logger   hclog.Logger
 }
 
-// watch is one call of Watch.
+// watch is the state of one call of Watch.
 type watch struct {
 	Config
 	network  *Network
-	host     string         // advertised
-	bound    netip.AddrPort // its address is invalid if the port listens on all
-	resolved netip.AddrPort // what DNS has last said in this process
+	host     string         // the host of the advertised address
+	bound    netip.AddrPort // the listening address; its IP is invalid for a wildcard
+	resolved netip.AddrPort // the last address that host resolved to in this process
 	local    bool           // resolved is an address of this machine
 }
 
-// Watch follows the node's own name and stores the known addresses until ctx ends.
+// Watch keeps resolving the node's own host name, and saves the known addresses of all names, until ctx ends.
 func (n *Network) Watch(ctx context.Context, cfg Config) error {
 	w := &watch{Config: cfg, network: n, host: hostOf(cfg.Port.AdvertiseAddr())}
-	w.bound, _ = netip.ParseAddrPort(cfg.Port.PacketConn().LocalAddr().String()) // without it, only DNS counts
+	w.bound, _ = netip.ParseAddrPort(cfg.Port.PacketConn().LocalAddr().String()) // on error, only DNS is used
 	if ip, err := netip.ParseAddr(hostOf(cfg.Listen)); hostOf(cfg.Listen) == "" || err == nil && ip.IsUnspecified() {
 		w.bound = netip.AddrPortFrom(netip.Addr{}, w.bound.Port())
 	}
@@ -57,16 +57,16 @@ func (n *Network) Watch(ctx context.Context, cfg Config) error {
 	defer disk.Stop(saveTimeout)
 	ticker := time.NewTicker(watchEvery)
 	defer ticker.Stop()
-	for saved, said := cfg.Dir.Names(), ""; ; {
+	for saved, reported := cfg.Dir.Names(), ""; ; {
 		own, why := w.ownAddress(ctx)
 		if ctx.Err() != nil {
 			return nil
 		}
 		n.setOwn(own)
 		w.retryPeers(ctx)
-		if why = cmp.Or(why, w.peersProblem()); why != said {
-			w.say(why)
-			said = why
+		if why = cmp.Or(why, w.peersProblem()); why != reported {
+			w.reportProblem(why)
+			reported = why
 		}
 		for _, addr := range cfg.Services() {
 			if host := hostOf(addr); resolve.IsName(host) {
@@ -82,14 +82,14 @@ func (n *Network) Watch(ctx context.Context, cfg Config) error {
 		}
 		select {
 		case <-ticker.C:
-		case <-n.met:
+		case <-n.outwardSet:
 		case <-ctx.Done():
 			return nil
 		}
 	}
 }
 
-func (w *watch) say(why string) {
+func (w *watch) reportProblem(why string) {
 	w.Report(why)
 	if why == "" {
 		w.Logger.Info("host names resolve as they should")
@@ -110,10 +110,10 @@ func (n *Network) setOwn(own netip.AddrPort) {
 // ownAddress returns the address for gossip, if there is one, and what is wrong with the advertised one.
 func (w *watch) ownAddress(ctx context.Context) (own netip.AddrPort, why string) {
 	all, _ := w.network.Resolve(ctx, w.Port.AdvertiseAddr()) // Failures has the cause
-	best, local := w.choose(all)
+	best, local := w.chooseAddress(all)
 	machine := w.machineAddress()
 	if cause, failed := w.network.cache.Failures()[w.host]; failed || !best.IsValid() {
-		w.network.called.Store(false)
+		w.network.wasReached.Store(false)
 		why = fmt.Sprintf("its name %s does not resolve (%s)", w.host, cmp.Or(cause, "no usable address"))
 		if machine.IsValid() && (!best.IsValid() || best.Addr().IsLoopback() && !machine.Addr().IsLoopback() || !local && best != w.resolved) {
 			best = machine
@@ -124,7 +124,7 @@ func (w *watch) ownAddress(ctx context.Context) (own netip.AddrPort, why string)
 		return best, fmt.Sprintf("%s; it goes on with the address %v, and the last known ones of other nodes", why, best.Addr())
 	}
 	if best != w.resolved && w.resolved.IsValid() {
-		w.network.called.Store(false)
+		w.network.wasReached.Store(false)
 	}
 	w.resolved, w.local = best, local
 	switch {
@@ -134,16 +134,17 @@ func (w *watch) ownAddress(ctx context.Context) (own netip.AddrPort, why string)
 		}
 		return machine, fmt.Sprintf("its name %s resolves to the loopback address %v there, so it gossips %v instead: correct /etc/hosts", w.host, best.Addr(), machine.Addr())
 	case best.Addr().IsLoopback() && machine.Addr().IsLoopback():
-		why = w.cutOff(ctx, machine.Addr())
-	case !local && resolve.IsName(w.host) && w.network.outwardIP().IsValid() && !w.network.called.Load(): // behind NAT, the others do call
+		why = w.loopbackProblem(ctx, machine.Addr())
+	case !local && resolve.IsName(w.host) && w.network.outwardIP().IsValid() &&
+		!w.network.wasReached.Load(): // behind NAT, the others do call
 		why = fmt.Sprintf("its name %s resolves to %v, which is no address of its machine, and no node has reached it there: correct DNS, or wait for it", w.host, best.Addr())
 	}
 	return best, why
 }
 
-// cutOff says what is wrong if the port is bound to a loopback address, and a seed or a peer is on
+// loopbackProblem says what is wrong if the port is bound to a loopback address, and a seed or a peer is on
 // another machine.
-func (w *watch) cutOff(ctx context.Context, bound netip.Addr) string {
+func (w *watch) loopbackProblem(ctx context.Context, bound netip.Addr) string {
 	here := func(text string) bool {
 		addr, err := netip.ParseAddrPort(text)
 		return err != nil || addr.Addr().IsLoopback() || w.network.isLocal(addr.Addr())
@@ -160,9 +161,9 @@ func (w *watch) cutOff(ctx context.Context, bound netip.Addr) string {
 	return ""
 }
 
-// choose returns the best of the addresses of the node's name: the bound one, another one of this machine,
+// chooseAddress returns the best of the addresses of the node's name: the bound one, another one of this machine,
 // one elsewhere, or else a loopback address.
-func (w *watch) choose(all []string) (best netip.AddrPort, local bool) {
+func (w *watch) chooseAddress(all []string) (best netip.AddrPort, local bool) {
 	rank := 0
 	for _, text := range all {
 		addr, err := netip.ParseAddrPort(text)
@@ -184,8 +185,8 @@ func (w *watch) choose(all []string) (best netip.AddrPort, local bool) {
 	return best, rank != 0 && rank != 2
 }
 
-// machineAddress returns where the node port is without asking DNS. It is invalid if the port listens on
-// all addresses, and has had no stream with another machine yet.
+// machineAddress returns the address of the node port without asking DNS. It is invalid if the port
+// listens on all addresses, and has had no stream with another machine yet.
 func (w *watch) machineAddress() netip.AddrPort {
 	return netip.AddrPortFrom(cmp.Or(w.bound.Addr(), w.network.outwardIP()), w.bound.Port())
 }
@@ -203,7 +204,7 @@ func (w *watch) retryPeers(ctx context.Context) {
 		if failures[host] == "" {
 			continue
 		}
-		_, _ = w.network.cache.Lookup(ctx, host) // it hides a failure if it knows earlier addresses
+		_, _ = w.network.cache.Lookup(ctx, host) // Lookup hides a failure if it knows earlier addresses
 		failures = w.network.cache.Failures()
 		if failures[host] != "" {
 			return

@@ -13,10 +13,10 @@ import (
 const (
 	failuresMin     = 8
 	callFailuresMin = 5  // each may wait for callTimeout
-	stallsMin       = 15 // a batch of entries may be long on its way
+	stallsMin       = 15 // a batch of entries may take long to arrive
 )
 
-const checksMax = 100 // a second, of all nodes together
+const checksMax = 100 // checks per second, of all nodes together
 
 // Every returns the time between two checks of a node in a cluster of that size.
 func Every(nodes int) time.Duration {
@@ -61,7 +61,7 @@ type Config struct {
 	// Voters returns the other nodes that may lead, and Alive those that answer the leader.
 	Voters, Alive func() []Peer
 	Peer          func(instance string) Peer
-	// Echo sends a node an echo.
+	// Echo sends a link probe to a node.
 	Echo   func(ctx context.Context, instance string, request rpc.EchoRequest) (rpc.EchoAnswer, error)
 	Gossip Gossip
 	Keyed  bool // gossip is encrypted
@@ -83,7 +83,7 @@ func New(cfg Config) *Checker { return &Checker{cfg: cfg} }
 // Probed records that a call of the leader has arrived.
 func (c *Checker) Probed() { c.probes.Add(1) }
 
-// fault is one way in which a channel fails. One goroutine updates it, and any may call why.
+// fault tracks one kind of link failure. Only one goroutine updates it, but any may call [fault.why].
 type fault struct {
 	failures int // in a row
 	cause    atomic.Value
@@ -94,8 +94,8 @@ func (f *fault) why() string {
 	return why
 }
 
-// update records a check. The cause is renewed only after every so many failures, because each
-// change is committed.
+// update records the result of a check. It stores the reason only when the count of consecutive failures
+// is a multiple of needed, because each new reason costs a log entry.
 func (f *fault) update(failed bool, needed int, why string) {
 	if !failed {
 		f.end()

@@ -18,11 +18,11 @@ const (
 // WatchGossip checks that gossip's packets get through, until ctx ends. memberlist hides their loss,
 // because it falls back to TCP. One peer is pinged at a time, and more only if that fails.
 func (c *Checker) WatchGossip(ctx context.Context) error {
-	var packets uint64 // received before the failures that make the next report
+	var packets uint64 // the count of received packets when the current series of failures began
 	for turn := 0; beat.Wait(ctx, Every(c.cfg.State().Nodes)); turn++ {
 		s, peers, was := c.cfg.State(), c.cfg.Alive(), c.gossip.why()
-		doubt := c.gossip.failures > 0
-		if len(peers) == 0 || (!doubt && c.ping(ctx, peers[turn%len(peers)])) {
+		failedBefore := c.gossip.failures > 0
+		if len(peers) == 0 || (!failedBefore && c.ping(ctx, peers[turn%len(peers)])) {
 			c.gossip.end()
 			c.report(placement.ConditionGossip, was, "")
 			continue
@@ -33,7 +33,7 @@ func (c *Checker) WatchGossip(ctx context.Context) error {
 		switch silent := c.silentMajority(ctx, peers); {
 		case silent == nil:
 			c.gossip.end()
-		case s.Leader != "" && !s.Waiting: // otherwise it does not know who is alive
+		case s.Leader != "" && !s.Waiting: // otherwise this node does not know who is alive
 			c.gossip.update(true, failuresMin, c.whyNoGossip(s, silent, c.cfg.Gossip.Packets() > packets))
 		}
 		c.report(placement.ConditionGossip, was, c.gossip.why())
@@ -45,8 +45,8 @@ func (c *Checker) ping(ctx context.Context, p Peer) bool {
 	return c.cfg.Gossip.Ping(ctx, string(p.Node), p.Address)
 }
 
-// silentMajority pings a sample of the peers, and returns those that do not answer. It returns nil if
-// this node is on the larger side, because then the fault is theirs.
+// silentMajority pings a sample of the peers, and returns those that do not answer. It returns nil if at
+// least half of them answer, because then the fault lies with the silent peers.
 func (c *Checker) silentMajority(ctx context.Context, peers []Peer) (silent []Peer) {
 	answered := make([]bool, min(len(peers), pingsMax))
 	sample := func(i int) Peer { return peers[i*len(peers)/len(answered)] }
@@ -66,8 +66,8 @@ func (c *Checker) silentMajority(ctx context.Context, peers []Peer) (silent []Pe
 	return silent
 }
 
-// whyNoGossip returns the direction that fails. receives says that some packets have arrived, whether
-// or not they could be decrypted.
+// whyNoGossip describes in which direction gossip fails. The parameter receives says that some packets
+// have arrived, whether or not they could be decrypted.
 func (c *Checker) whyNoGossip(s State, silent []Peer, receives bool) string {
 	var names []string
 	for _, p := range silent[:min(len(silent), namesMax)] {

@@ -15,7 +15,7 @@ import (
 
 const callTimeout = 2 * time.Second
 
-// Faults returns what is broken.
+// Faults returns the current faults of this node's gossip, raft streams and calls.
 func (c *Checker) Faults() rpc.LinkFaults {
 	return rpc.LinkFaults{
 		Gossip: c.gossip.why(),
@@ -24,7 +24,7 @@ func (c *Checker) Faults() rpc.LinkFaults {
 	}
 }
 
-// CutOff returns why the node cannot serve requests, or "". For that it must get the log, and be able
+// CutOff returns why the node cannot serve requests, or "". To serve, it must receive the log, and be able
 // to forward to the leader. The text has no names or addresses, because anyone may read it.
 func (c *Checker) CutOff() string {
 	switch {
@@ -39,10 +39,10 @@ func (c *Checker) CutOff() string {
 // leaderCheck is what WatchLeader remembers from one check to the next.
 type leaderCheck struct {
 	*Checker
-	hint         string // the leader according to the last answer
+	leaderHint   string // the leader according to the last answer
 	turn         int
 	leaderless   int // checks in a row that have not reached a leader
-	unknown      int // calls in a row that failed for a node that may be down
+	inconclusive int // calls in a row that failed for a node that may be down
 	lastProbes   uint64
 	lastProgress uint64
 }
@@ -66,19 +66,20 @@ func (l *leaderCheck) check(ctx context.Context, s State) {
 	peer, ok := l.target(s)
 	if !ok {
 		l.outbound.end()
-		l.endInbound()
+		l.clearInboundFaults()
 		return
 	}
 	l.call(ctx, peer)
-	if l.hint == peer.Instance {
+	if l.leaderHint == peer.Instance {
 		l.leaderless = 0
 		l.checkInbound(peer)
 		return
 	}
-	// Without a leader, nothing is sent here. A known fault outlasts an election.
+	// No leader was reached, so inbound traffic cannot be checked. Known faults are kept for a few checks, so
+	// that an election does not clear them.
 	l.leaderless++
 	if l.leaderless >= failuresMin || (s.Leader != "" && l.heartbeats.why() != "") {
-		l.endInbound()
+		l.clearInboundFaults()
 	}
 }
 
@@ -87,7 +88,7 @@ func (l *leaderCheck) target(s State) (Peer, bool) {
 	if s.Excused || s.Leader == s.Instance {
 		return Peer{}, false
 	}
-	if leader := cmp.Or(s.Leader, l.hint); leader != "" && leader != s.Instance {
+	if leader := cmp.Or(s.Leader, l.leaderHint); leader != "" && leader != s.Instance {
 		return l.cfg.Peer(leader), true
 	}
 	voters := l.cfg.Voters()
@@ -103,8 +104,8 @@ func (l *leaderCheck) call(ctx context.Context, peer Peer) {
 	calling, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	answer, err := l.cfg.Echo(calling, peer.Instance, rpc.EchoRequest{Links: new(l.Faults())})
-	l.hint = answer.Leader
-	_, replied := errors.AsType[*transport.RPCError](err) // an older build knows no echo
+	l.leaderHint = answer.Leader
+	_, replied := errors.AsType[*transport.RPCError](err) // an older build knows no link probes
 	why := ""
 	switch {
 	case err == nil || replied:
@@ -116,16 +117,16 @@ func (l *leaderCheck) call(ctx context.Context, peer Peer) {
 		why = "its outbound calls to the voters fail and no raft message reaches it (TCP), " +
 			"although gossip works (UDP)"
 	default:
-		l.unknown++
-		if l.unknown < callFailuresMin {
+		l.inconclusive++
+		if l.inconclusive < callFailuresMin {
 			return
 		}
 	}
-	l.unknown = 0
+	l.inconclusive = 0
 	l.outbound.update(why != "", callFailuresMin, why)
 }
 
-// checkInbound checks what must arrive from a leader that has just answered.
+// checkInbound checks that probes, heartbeats and log entries arrive from a leader that has just answered.
 func (l *leaderCheck) checkInbound(leader Peer) {
 	s, probes := l.cfg.State(), l.probes.Load()
 	rest := " from the leader " + leader.name() + " reach it at " + s.Address +
@@ -137,7 +138,7 @@ func (l *leaderCheck) checkInbound(leader Peer) {
 	l.lastProgress = s.Progress
 }
 
-func (l *leaderCheck) endInbound() {
+func (l *leaderCheck) clearInboundFaults() {
 	l.inbound.end()
 	l.heartbeats.end()
 	l.entries.end()

@@ -4,8 +4,8 @@
 // there the other new nodes, or the members of a cluster. Package gossip runs that memberlist, and records here whom
 // it has found. Package membership calls those nodes, to bootstrap with them or to be admitted.
 //
-// The APIs of both packages are released, so a node gives them its [Lobby] in the context of their Run. Without
-// one, they gossip only as members.
+// A node passes its [Lobby] to both packages in the context of their Run methods, which keeps it out of
+// their public APIs. Without a Lobby, gossip has only the members' memberlist.
 //
 // Everything is safe for concurrent use.
 package lobby

@@ -42,7 +42,7 @@ func (l *Lobby) SetMembers(members []Peer) {
 	l.members = members
 }
 
-// Found returns the peers and the members, in a slice of its own.
+// Found returns the peers and the members, in a new slice.
 func (l *Lobby) Found() []Peer {
 	l.mu.Lock()
 	defer l.mu.Unlock()

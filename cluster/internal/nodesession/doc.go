@@ -1,4 +1,4 @@
-// Package nodesession is the session of a node that owns chains (docs/internals/rules.md#o2).
+// Package nodesession maintains the lease under which a node owns chains (docs/internals/rules.md#o2).
 //
 // A [Session] turns the node's replicated state and the leader's renewals into the answers that a
 // [keeper.Keeper] acts on. Its [Link] carries renewals and releases to the leader. The session never

@@ -14,7 +14,8 @@ import (
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
-// Link has both ends of the way from a session to the leader. Every node needs one, because it may lead.
+// Link sends a session's renewals and releases to the leader, and handles those of other nodes while this
+// node leads. So even a node without a session needs a Link.
 type Link struct {
 	Node      placement.NodeID
 	Consensus *consensus.Runtime
@@ -22,7 +23,7 @@ type Link struct {
 	Leader    *leader.Loop
 	Caller    *transport.Caller // keeps the stream to the leader
 
-	// Probe passes through the holder loop and writes to the data directory.
+	// Probe checks the node's health: its disk, and whatever manages its copies.
 	Probe        func(context.Context) error
 	Down         func() bool  // reports whether the service is not running; nil = it always runs
 	Retiring     *atomic.Bool // other nodes should take over the chains for now

@@ -14,7 +14,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// releaseMax is how many chains are given back in one call: with the longest ids, they fit.
+// releaseMax is how many chains are released in one call. That many fit even with the longest ids.
 const releaseMax = 2048
 
 // Release implements [keeper.Session].
@@ -36,8 +36,9 @@ func (s *Session) ending(r keeper.Release) fsm.Ending {
 	return fsm.EndingYielded
 }
 
-// send gives chains back until ctx ends. It repeats this until the state shows it.
-func (s *Session) send(ctx context.Context) {
+// sendReleases sends released chains to the leader until ctx ends. It repeats each release until the
+// replicated state shows it.
+func (s *Session) sendReleases(ctx context.Context) {
 	retry := time.NewTicker(retryEvery)
 	defer retry.Stop()
 	for {
@@ -46,7 +47,7 @@ func (s *Session) send(ctx context.Context) {
 			return
 		case <-s.outbox.added:
 		case <-retry.C:
-			s.outbox.repeat()
+			s.outbox.markAllUnsent()
 		}
 		for list := s.outbox.take(s.isListed); len(list) > 0 && ctx.Err() == nil; list = s.outbox.take(s.isListed) {
 			asking, cancel := context.WithTimeout(ctx, askTimeout)
@@ -55,23 +56,23 @@ func (s *Session) send(ctx context.Context) {
 			if err != nil {
 				s.log.Debug("cannot give chains back yet", "chains", len(list), "error", err)
 				wait.Sleep(ctx, askRetry)
-				s.outbox.repeat()
+				s.outbox.markAllUnsent()
 			}
 		}
 	}
 }
 
-// isListed reports whether the state still has an ownership that was given back.
+// isListed reports whether the replicated state still shows the released chain as owned under the same token.
 func (s *Session) isListed(r fsm.Release) bool {
 	o := s.seen.Load().Owner(r.Chain)
 	return !o.Vacant() && o.Token == r.Token
 }
 
-// outbox has the chains that were given back, until the state no longer lists them.
+// outbox holds the releases that the replicated state does not show yet.
 type outbox struct {
 	mu     sync.Mutex
 	items  map[placement.ChainID]fsm.Release
-	unsent map[placement.ChainID]fsm.Release // those of items that are to be sent now
+	unsent map[placement.ChainID]fsm.Release // the subset of items to send now
 	added  chan struct{}                     // size 1
 }
 
@@ -107,8 +108,8 @@ func (o *outbox) take(listed func(fsm.Release) bool) []fsm.Release {
 	return list
 }
 
-// repeat makes take return everything again.
-func (o *outbox) repeat() {
+// markAllUnsent queues all releases to be sent again.
+func (o *outbox) markAllUnsent() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	maps.Copy(o.unsent, o.items)

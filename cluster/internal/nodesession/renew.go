@@ -14,7 +14,7 @@ import (
 func (s *Session) renew(ctx context.Context) {
 	for ctx.Err() == nil {
 		view := s.node.View()
-		if !s.isAnnounced(view) {
+		if !s.isRegistered(view) {
 			wait.Sleep(ctx, askRetry)
 			continue
 		}
@@ -26,7 +26,7 @@ func (s *Session) renew(ctx context.Context) {
 			}
 			continue
 		}
-		every := view.LeaseTTL() / renewParts
+		every := view.LeaseTTL() / renewalsPerTTL
 		asked := s.awake()
 		answer, err := s.askLeader(ctx, every)
 		if err != nil {
@@ -39,12 +39,12 @@ func (s *Session) renew(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		select { // do not ask again before the answer counts: a state that lags must not be overtaken
-		case <-s.counted:
+		select { // wait until this renewal takes effect, or a lagging node would keep chasing newer ones
+		case <-s.renewalDone:
 		case <-ctx.Done():
 			return
 		}
-		every = min(every, answer.TTL/renewParts) // the leader may have shortened it since that state
+		every = min(every, answer.TTL/renewalsPerTTL) // the leader may have shortened the TTL since this view
 		s.pause(ctx, every-(s.awake()-asked))
 	}
 }
@@ -53,19 +53,19 @@ func (s *Session) renew(ctx context.Context) {
 func (s *Session) pause(ctx context.Context, d time.Duration) {
 	select {
 	case <-time.After(d):
-	case <-s.hurry:
+	case <-s.renewSignal:
 	case <-ctx.Done():
 	}
 }
 
-// renewNow ends the pause.
+// renewNow wakes the renewal loop.
 func (s *Session) renewNow() {
-	chans.Signal(s.hurry)
+	chans.Signal(s.renewSignal)
 }
 
-// isAnnounced reports whether the local state has this process. Until then, raft is replaying its log,
+// isRegistered reports whether the local state lists this process. Until then, raft is replaying its log,
 // which may take long. With a lease, the process would get chains for which it cannot act yet.
-func (s *Session) isAnnounced(view *fsm.View) bool {
+func (s *Session) isRegistered(view *fsm.View) bool {
 	self := s.node.Describe()
 	n := view.Node(self.Node)
 	return n != nil && self.Incarnation != 0 && n.Incarnation >= self.Incarnation

@@ -30,11 +30,11 @@ type Node interface {
 
 // Times of a session.
 const (
-	checkEvery = 100 * time.Millisecond // how often it looks at what does not announce its changes
-	renewParts = 5                      // renewals per lease
-	askTimeout = 5 * time.Second        // for one call to the leader
-	askRetry   = 100 * time.Millisecond // after a failed call
-	retryEvery = time.Second            // until the state shows that a chain was given back
+	checkEvery     = 100 * time.Millisecond // how often Next polls Node.Describe, which signals no changes
+	renewalsPerTTL = 5                      // renewals per lease
+	askTimeout     = 5 * time.Second        // for one call to the leader
+	askRetry       = 100 * time.Millisecond // after a failed call
+	retryEvery     = time.Second            // between two attempts to release a chain
 	// chooseTimeout is how long a stopping node waits until the leader has chosen other owners.
 	chooseTimeout = 200 * time.Millisecond
 )
@@ -48,21 +48,21 @@ type Session struct {
 	awake    func() time.Duration
 	log      hclog.Logger
 	stopping atomic.Bool
-	seen     atomic.Pointer[fsm.View] // the state of the last answer
+	seen     atomic.Pointer[fsm.View] // the view behind the last answer of Next
 	outbox   outbox
 
-	renewals chan renewal
-	counted  chan struct{} // size 1: the last renewal counts, or has been dropped
-	hurry    chan struct{} // size 1: renew at once, because the leader is new or the service has started or ended
-	stops    chan uint64   // size 1: the index at which the leader knew of the stop, or 0
+	renewals    chan renewal
+	renewalDone chan struct{} // size 1: the last renewal has taken effect, or was dropped
+	renewSignal chan struct{} // size 1: renew at once, because the leader is new or the service has started or ended
+	stops       chan uint64   // size 1: the index at which the leader knew of the stop, or 0
 
-	// These belong to Next.
-	self    rpc.LeaseRequest // for which seen was worked through
-	pending *renewal         // counts once the local state has reached it
+	// Only the goroutine that calls Next uses the fields below.
+	self    rpc.LeaseRequest // the node's description at the last answer
+	pending *renewal         // takes effect once the local state has reached its index
 	stopped *uint64          // received from stops
 }
 
-// renewal is an answer of the leader.
+// renewal is the leader's answer to a lease request.
 type renewal struct {
 	rpc.LeaseAnswer
 	asked time.Duration // when this process began to ask
@@ -72,7 +72,7 @@ type renewal struct {
 func New(node Node, own holder.Own, clock func() time.Duration, log hclog.Logger) *Session {
 	s := &Session{
 		node: node, awake: clock, log: log, outbox: newOutbox(), renewals: make(chan renewal),
-		counted: make(chan struct{}, 1), hurry: make(chan struct{}, 1), stops: make(chan uint64, 1),
+		renewalDone: make(chan struct{}, 1), renewSignal: make(chan struct{}, 1), stops: make(chan uint64, 1),
 	}
 	s.Keeper = keeper.New(keeper.Config{Session: s, Own: own, Clock: awake.NewWatch(clock), Logger: log, Linger: true})
 	return s
@@ -84,7 +84,7 @@ func (s *Session) Run(ctx context.Context) error {
 	defer cancel()
 	var asking sync.WaitGroup
 	asking.Go(func() { s.renew(ctx) })
-	asking.Go(func() { s.send(ctx) })
+	asking.Go(func() { s.sendReleases(ctx) })
 	err := s.Keeper.Run(ctx)
 	cancel()
 	asking.Wait()
@@ -116,19 +116,20 @@ func (s *Session) Next(ctx context.Context) (keeper.Answer, error) {
 	}
 }
 
-// answer returns what has changed in a state. It has the pending renewal if the state is as new as the
-// leader's was, so that the process knows what it should have given back by then.
+// answer tells the keeper what has changed since the previous view. It extends the lease by the pending
+// renewal only if the view is as new as the leader's was at that renewal. Otherwise a lagging node would
+// extend its hold on a chain that the leader has already taken away.
 func (s *Session) answer(view *fsm.View, self rpc.LeaseRequest) keeper.Answer {
 	old, sameProcess := s.seen.Swap(view), self.Incarnation == s.self.Incarnation
 	s.self = self
 	if old != nil && old.Term != view.Term {
-		s.renewNow() // a new leader grants nothing to this process before that
+		s.renewNow() // a new leader grants no chains to a process until it has renewed
 	}
 	n := view.Node(self.Node)
 	a := keeper.Answer{
 		LeaseWait: view.LeaseTTL() / 2, YieldTimeout: view.Config.HandoverTimeout,
 		Unhealthy: n != nil && n.Condition(placement.ConditionService) != nil,
-		Left:      s.stopped != nil && view.Index >= *s.stopped && owned(view, self.Incarnation) == 0,
+		Left:      s.stopped != nil && view.Index >= *s.stopped && countOwned(view, self.Incarnation) == 0,
 	}
 	if old == nil || !sameProcess || old.Lineage != view.Lineage || !s.addChanges(&a, old, view) {
 		a.Complete = true
@@ -142,14 +143,15 @@ func (s *Session) answer(view *fsm.View, self rpc.LeaseRequest) keeper.Answer {
 			a.Until = r.asked + placement.LeaseValidFor(r.TTL)
 		}
 		s.pending = nil
-		s.counted <- struct{}{}
+		s.renewalDone <- struct{}{}
 	}
 	return a
 }
 
-// addChanges adds the chains that have changed between two states. It reports whether they are still known.
+// addChanges adds the chains that have changed between two states. It returns false if the view's list of
+// changes does not reach back that far.
 func (s *Session) addChanges(a *keeper.Answer, old, view *fsm.View) bool {
-	if owned(old, s.self.Incarnation) == 0 && owned(view, s.self.Incarnation) == 0 {
+	if countOwned(old, s.self.Incarnation) == 0 && countOwned(view, s.self.Incarnation) == 0 {
 		return true // the changes concern others, such as pools
 	}
 	return view.ChangedSince(old.Revision, func(c fsm.Change) bool {
@@ -168,8 +170,8 @@ func (s *Session) add(a *keeper.Answer, view *fsm.View, chain placement.ChainID)
 	}
 }
 
-// owned returns how many chains of a process the state lists.
-func owned(view *fsm.View, process placement.Incarnation) int {
+// countOwned returns how many chains a process owns in the view.
+func countOwned(view *fsm.View, process placement.Incarnation) int {
 	if view.Leases == nil {
 		return 0
 	}
@@ -179,7 +181,7 @@ func owned(view *fsm.View, process placement.Incarnation) int {
 
 // Stop implements [keeper.Session].
 func (s *Session) Stop(ctx context.Context) bool {
-	s.stopping.Store(true) // once it knows, the leader does not choose this process
+	s.stopping.Store(true) // the next renewal tells the leader not to give this process more chains
 	if !s.node.View().NodesOwn() {
 		return false
 	}
@@ -193,7 +195,7 @@ func (s *Session) Stop(ctx context.Context) bool {
 	}
 	choosing, cancel := context.WithTimeout(ctx, chooseTimeout)
 	defer cancel()
-	for view := s.node.View(); view.Index < answer.Index || !s.handsOver(view); view = s.node.View() {
+	for view := s.node.View(); view.Index < answer.Index || !s.isYieldingAll(view); view = s.node.View() {
 		select {
 		case <-view.Next():
 		case <-choosing.Done():
@@ -203,8 +205,8 @@ func (s *Session) Stop(ctx context.Context) bool {
 	return true
 }
 
-// handsOver reports whether this process has been asked for everything that it owns.
-func (s *Session) handsOver(view *fsm.View) bool {
+// isYieldingAll reports whether the leader has asked this process to yield every chain that it owns.
+func (s *Session) isYieldingAll(view *fsm.View) bool {
 	all, self := true, s.node.Describe()
 	view.OwnedOn(self.Node).Ascend("", func(chain placement.ChainID, _ struct{}) bool {
 		o := view.Owner(chain)

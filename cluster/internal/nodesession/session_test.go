@@ -264,7 +264,7 @@ func TestShortenedLeaseIsRenewed(t *testing.T) {
 		<-time.After(time.Second)
 		r.replayTo(before.Index)
 		r.do(fsm.NewPutConfig(config))
-		<-time.After(long.LeaseTTL / renewParts)
+		<-time.After(long.LeaseTTL / renewalsPerTTL)
 		r.mu.Lock()
 		r.replay = nil
 		asked := len(r.asked)
@@ -272,7 +272,7 @@ func TestShortenedLeaseIsRenewed(t *testing.T) {
 		<-time.After(config.LeaseTTL)
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		if got := len(r.asked) - asked; got < renewParts-1 {
+		if got := len(r.asked) - asked; got < renewalsPerTTL-1 {
 			t.Errorf("%d renewals within a lease", got)
 		}
 	})
@@ -353,7 +353,7 @@ func TestStopWithoutLeader(t *testing.T) {
 					t.Errorf("stopping took %v", took)
 				}
 				r.owns("after", 0, 0)
-				if kept := owned(r.View(), r.process) > 0; kept != (returns == 0) {
+				if kept := countOwned(r.View(), r.process) > 0; kept != (returns == 0) {
 					t.Errorf("the state still lists the chains: %t", kept)
 				}
 			})
@@ -411,7 +411,7 @@ func TestStopWithManyChains(t *testing.T) {
 	withChains(t, count, func(r *rig) {
 		r.slow = releaseTimeout * 3 / 4
 		r.Stop(r.t.Context())
-		if left := owned(r.View(), r.process); left > 0 {
+		if left := countOwned(r.View(), r.process); left > 0 {
 			t.Errorf("the state still lists %d chains", left)
 		}
 	})

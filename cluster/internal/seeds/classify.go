@@ -22,7 +22,7 @@ const (
 	alertRequired  tls.AlertError = 116 // a client sends no certificate from a CA that the server does not list
 )
 
-// OfRefusal explains the refusal of a node. It returns false if err is none.
+// OfRefusal classifies an error with which a peer has refused this node. It returns false for any other error.
 func OfRefusal(err error) (Result, bool) {
 	if refused, ok := errors.AsType[*rpc.RefusedError](rpc.DecodeError(err)); ok {
 		code := Code(refused.Code)

@@ -19,7 +19,7 @@ import (
 // TCP is the check that only connects. Any other check is the path of an HTTP request.
 const TCP = "tcp"
 
-// Timeout is how long a service may take to answer a check. One packet may be lost.
+// Timeout is how long a service may take to answer a check. It leaves time to retransmit one lost packet.
 const Timeout = 1500 * time.Millisecond
 
 // Limits of a check.
@@ -41,7 +41,7 @@ func Validate(address, check string) error {
 	if address == "" {
 		return errors.New("requires service-addr, the address that is checked")
 	}
-	scheme, hostPort := split(address)
+	scheme, hostPort := splitScheme(address)
 	host, port, err := net.SplitHostPort(hostPort)
 	if number, _ := strconv.ParseUint(port, 10, 32); err != nil || number == 0 || number > 65535 || scheme != "http" && scheme != "https" {
 		return fmt.Errorf("service-addr %.80q is not host:port", address)
@@ -54,13 +54,13 @@ func Validate(address, check string) error {
 
 // Loopback reports whether an address means, on any machine, that machine itself. It asks no name server.
 func Loopback(address string) bool {
-	_, hostPort := split(address)
+	_, hostPort := splitScheme(address)
 	host, _, err := net.SplitHostPort(hostPort)
 	return err == nil && (net.ParseIP(host).IsLoopback() || strings.HasSuffix("."+strings.ToLower(strings.TrimSuffix(host, ".")), ".localhost"))
 }
 
-// split separates the scheme that the address of a service may have.
-func split(address string) (scheme, hostPort string) {
+// splitScheme separates the scheme that the address of a service may have.
+func splitScheme(address string) (scheme, hostPort string) {
 	if scheme, hostPort, ok := strings.Cut(address, "://"); ok {
 		return scheme, hostPort
 	}
@@ -70,15 +70,15 @@ func split(address string) (scheme, hostPort string) {
 // Dial opens a TCP stream.
 type Dial func(ctx context.Context, address string) (net.Conn, error)
 
-// Run makes a valid check over a new connection. It returns why the service failed, or "". The same
-// failure has the same text each time, and on each node.
+// Run makes a check, which must have passed [Validate], over a new connection. It returns why the service
+// failed, or "". The same failure has the same text each time, and on each node.
 func Run(ctx context.Context, dial Dial, address, check string) (failure string) {
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
-	scheme, hostPort := split(address)
+	scheme, hostPort := splitScheme(address)
 	conn, err := dial(ctx, hostPort)
 	if err != nil {
-		return cause(ctx, err, "no connection")
+		return describeError(ctx, err, "no connection")
 	}
 	defer conn.Close()
 	if check == TCP {
@@ -87,7 +87,7 @@ func Run(ctx context.Context, dial Dial, address, check string) (failure string)
 	status, err := get(ctx, conn, scheme+"://"+hostPort+check)
 	switch {
 	case err != nil:
-		return cause(ctx, err, "no answer")
+		return describeError(ctx, err, "no answer")
 	case status/100 == 2:
 		return ""
 	case status/100 == 3:
@@ -117,14 +117,14 @@ func get(ctx context.Context, conn net.Conn, target string) (status int, err err
 	return resp.StatusCode, nil
 }
 
-// cause returns the text of an error without the addresses in it. late is what is missing after a
-// timeout.
-func cause(ctx context.Context, err error, late string) string {
+// describeError returns the text of an error without the addresses in it. For a timeout, the text starts with
+// timeoutText, such as "no answer".
+func describeError(ctx context.Context, err error, timeoutText string) string {
 	if name, ok := errors.AsType[*net.DNSError](err); ok {
 		return "its name does not resolve: " + name.Err
 	}
 	if timeout, ok := errors.AsType[net.Error](err); ctx.Err() != nil || ok && timeout.Timeout() {
-		return fmt.Sprintf("%s within %v", late, Timeout)
+		return fmt.Sprintf("%s within %v", timeoutText, Timeout)
 	}
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return "connection closed without an answer"

@@ -13,7 +13,7 @@ import (
 
 // Times of a sender.
 const (
-	sendEvery   = 500 * time.Millisecond // progress, or else a sign of life
+	sendEvery   = 500 * time.Millisecond // between requests that carry progress, or are empty keep-alives
 	sendTimeout = 2 * time.Second
 	sendRetry   = 50 * time.Millisecond // doubles up to sendEvery
 )
@@ -28,30 +28,30 @@ type Config struct {
 	Logger        hclog.Logger
 }
 
-// Sender makes the leader know the standings of this node's copies. News go at once, and progress twice
-// a second. Without a copy, it sends nothing.
+// Sender sends the status reports of this node's replicas to the leader. It sends changes that the leader
+// may act on at once, and mere progress twice a second. A node without replicas sends nothing.
 type Sender struct {
-	cfg   Config
-	hurry chan struct{} // size 1: there are news
+	cfg  Config
+	wake chan struct{} // size 1: an urgent change is waiting
 
 	mu     sync.Mutex
 	copies map[placement.ChainID]*placement.Standing
-	// The leader does not know the present standing of these chains. Each is in at most one of the two.
+	// The chains whose latest report is unsent. A chain is in at most one of the two sets.
 	urgent, progress map[placement.ChainID]struct{}
 
-	// These belong to Run.
+	// Only the goroutine of Run uses the fields below.
 	number, answered uint64 // of the last request, and of the last one that the leader has stored
 }
 
-// NewSender returns a sender without standings. It starts nothing.
+// NewSender returns a sender without reports. It starts nothing.
 func NewSender(cfg Config) *Sender {
 	return &Sender{
-		cfg: cfg, hurry: make(chan struct{}, 1), copies: map[placement.ChainID]*placement.Standing{},
+		cfg: cfg, wake: make(chan struct{}, 1), copies: map[placement.ChainID]*placement.Standing{},
 		urgent: map[placement.ChainID]struct{}{}, progress: map[placement.ChainID]struct{}{},
 	}
 }
 
-// Tell sets the standing of a copy; nil = it is gone. It never blocks.
+// Tell sets the status report of a copy; nil means that the copy is gone. It never blocks.
 func (s *Sender) Tell(chain placement.ChainID, standing *placement.Standing) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -59,16 +59,16 @@ func (s *Sender) Tell(chain placement.ChainID, standing *placement.Standing) {
 	if s.copies[chain] = standing; standing == nil {
 		delete(s.copies, chain)
 	}
-	if _, urgent := s.urgent[chain]; news(old, standing) {
-		s.hasten(chain)
-		chans.Signal(s.hurry)
-	} else if !urgent && !same(old, standing) {
+	if _, urgent := s.urgent[chain]; isUrgentChange(old, standing) {
+		s.markUrgent(chain)
+		chans.Signal(s.wake)
+	} else if !urgent && !isUnchanged(old, standing) {
 		s.progress[chain] = struct{}{}
 	}
 }
 
-// hasten makes a chain part of the next request. The caller holds the lock.
-func (s *Sender) hasten(chain placement.ChainID) {
+// markUrgent makes a chain part of the next request. The caller holds the lock.
+func (s *Sender) markUrgent(chain placement.ChainID) {
 	s.urgent[chain] = struct{}{}
 	delete(s.progress, chain)
 }
@@ -78,12 +78,12 @@ func (s *Sender) Run(ctx context.Context) error {
 	tick := time.NewTicker(sendEvery)
 	defer tick.Stop()
 	for pause := sendRetry; ctx.Err() == nil; {
-		changed, hurry, next := s.cfg.LeaderChanged(), s.hurry, tick.C
-		if s.idle() {
+		changed, wake, next := s.cfg.LeaderChanged(), s.wake, tick.C
+		if s.isIdle() {
 			changed, next = nil, nil
 		} else if err := s.flush(ctx, changed); err != nil {
 			s.cfg.Logger.Debug("cannot send standings to the leader yet", "error", err)
-			hurry, next, pause = nil, time.After(pause), min(2*pause, sendEvery)
+			wake, next, pause = nil, time.After(pause), min(2*pause, sendEvery)
 		} else {
 			pause = sendRetry
 		}
@@ -91,29 +91,29 @@ func (s *Sender) Run(ctx context.Context) error {
 		case <-ctx.Done():
 		case <-changed:
 			pause = sendRetry
-		case <-hurry:
+		case <-wake:
 		case <-next:
-			s.hastenProgress()
+			s.markProgressUrgent()
 		}
 	}
 	return nil
 }
 
-func (s *Sender) idle() bool {
+func (s *Sender) isIdle() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.copies)+len(s.urgent) == 0
 }
 
-func (s *Sender) hastenProgress() {
+func (s *Sender) markProgressUrgent() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for chain := range s.progress {
-		s.hasten(chain)
+		s.markUrgent(chain)
 	}
 }
 
-// flush sends all that is urgent, in at least one request. It does not wait for a leader that has been replaced.
+// flush sends all urgent reports, in at least one request. It does not wait for a leader that has been replaced.
 func (s *Sender) flush(ctx context.Context, leaderChanged <-chan struct{}) error {
 	var watching sync.WaitGroup
 	defer watching.Wait()
@@ -146,17 +146,18 @@ func (s *Sender) flush(ctx context.Context, leaderChanged <-chan struct{}) error
 	return nil
 }
 
-// take returns urgent standings for one request, and whether some are left. With all, every standing is urgent.
+// take dequeues the urgent reports for one request, and reports whether more are left. If all is set, it
+// first marks every report as urgent.
 func (s *Sender) take(all bool) (list []record, more bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	select {
-	case <-s.hurry:
+	case <-s.wake:
 	default:
 	}
 	if all {
 		for chain := range s.copies {
-			s.hasten(chain)
+			s.markUrgent(chain)
 		}
 	}
 	bytes := 0
@@ -175,6 +176,6 @@ func (s *Sender) putBack(list []record) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i := range list {
-		s.hasten(list[i].Chain)
+		s.markUrgent(list[i].Chain)
 	}
 }

@@ -89,7 +89,7 @@ func (l *link) counts() (requests, news int) {
 	return requests, news
 }
 
-// expect checks that the leader knows a standing, without any time passing.
+// expect checks that the leader has a status report, without any time passing.
 func (l *link) expect(chain placement.ChainID, want *placement.Standing) {
 	l.t.Helper()
 	synctest.Wait()
@@ -140,7 +140,7 @@ func TestNewsGoAtOnce(t *testing.T) {
 }
 
 // Progress is sent twice a second, however often it is told, and does not wake the leader. Without any, a
-// sign of life keeps standings fresh. A node without a copy sends nothing.
+// keep-alive keeps the reports fresh. A node without a copy sends nothing.
 func TestProgressIsBatched(t *testing.T) {
 	withLink(t, []placement.ChainID{"c"}, func(l *link) {
 		expectRequests := func(want int) {
@@ -221,8 +221,8 @@ func TestLeaderIsUnreachable(t *testing.T) {
 	})
 }
 
-// A standing counts only for the process that said it and the data that it is about. A request that was
-// overtaken changes nothing, and one that follows a gap is refused.
+// A status report counts only for the process that sent it and the data that it is about. A request that
+// was overtaken changes nothing, and one that follows a gap is refused.
 func TestFences(t *testing.T) {
 	table, v := &Table{}, stateOf(1, "id", "c")
 	hear := func(number, after uint64) (Answer, error) {

@@ -8,22 +8,22 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// Table has what a leader has heard in its term. The zero value is empty.
+// Table holds the replica status reports that a leader has received in its term. The zero value is empty.
 type Table struct {
 	mu    sync.RWMutex
-	nodes map[placement.NodeID]*process
+	nodes map[placement.NodeID]*processReports
 }
 
-// process is what one process of a node has said.
-type process struct {
+// processReports holds the reports from one process of a node.
+type processReports struct {
 	incarnation placement.Incarnation
 	number      uint64         // of its last request
-	heard       placement.Time // when that arrived
+	heardAt     placement.Time // when the last request arrived
 	copies      map[placement.ChainID]*placement.Standing
 }
 
-// Hear stores a request that arrives at now. It reports whether the leader may act on it. Only the present
-// process of a node is heard.
+// Hear stores the reports of a request. hasNews says whether they have changed in a way that the leader
+// may act on. A request from any but the node's current process is an error.
 func (t *Table) Hear(v *placement.View, now placement.Time, r Request) (_ Answer, hasNews bool, _ error) {
 	if n := v.Node(r.Node); n == nil || n.Incarnation != r.Incarnation {
 		return Answer{}, false, fmt.Errorf("process %d is not the present one of node %s", r.Incarnation, r.Node)
@@ -34,19 +34,19 @@ func (t *Table) Hear(v *placement.View, now placement.Time, r Request) (_ Answer
 	known := p != nil && p.incarnation == r.Incarnation
 	switch {
 	case known && r.Number <= p.number:
-		return Answer{}, false, nil // it was overtaken, so nobody waits for the answer
+		return Answer{}, false, nil // a newer request has arrived, so nobody waits for the answer
 	case r.After == 0:
 		if t.nodes == nil {
-			t.nodes = map[placement.NodeID]*process{}
+			t.nodes = map[placement.NodeID]*processReports{}
 		}
-		maps.DeleteFunc(t.nodes, func(id placement.NodeID, _ *process) bool { return v.Node(id) == nil })
-		p = &process{incarnation: r.Incarnation, copies: map[placement.ChainID]*placement.Standing{}}
+		maps.DeleteFunc(t.nodes, func(id placement.NodeID, _ *processReports) bool { return v.Node(id) == nil })
+		p = &processReports{incarnation: r.Incarnation, copies: map[placement.ChainID]*placement.Standing{}}
 		t.nodes[r.Node] = p
 	case !known || p.number < r.After:
 		return Answer{Missed: true}, false, nil
 	}
-	hasNews = now.Sub(p.heard) > placement.LagSmall // its standings count again
-	p.number, p.heard = r.Number, now
+	hasNews = now.Sub(p.heardAt) > placement.LagSmall // the node's reports were stale, and are fresh again
+	p.number, p.heardAt = r.Number, now
 	for i := range r.Copies {
 		c := &r.Copies[i]
 		if c.ID == "" {
@@ -54,20 +54,21 @@ func (t *Table) Hear(v *placement.View, now placement.Time, r Request) (_ Answer
 			continue
 		}
 		s := c.standing()
-		hasNews = hasNews || news(p.copies[c.Chain], s)
+		hasNews = hasNews || isUrgentChange(p.copies[c.Chain], s)
 		p.copies[c.Chain] = s
 	}
 	return Answer{}, hasNews, nil
 }
 
-// Empty reports whether no node has said anything.
+// Empty reports whether no node has sent a request.
 func (t *Table) Empty() bool {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	return len(t.nodes) == 0
 }
 
-// In returns the standings of the processes and chains of a state.
+// In returns a function that looks up status reports. It omits the reports of processes and databases that
+// are not current in the view.
 func (t *Table) In(v *placement.View) placement.Standings {
 	return func(chain placement.ChainID, node placement.NodeID) *placement.Standing {
 		n, r := v.Node(node), v.Replication(chain)
@@ -82,7 +83,7 @@ func (t *Table) In(v *placement.View) placement.Standings {
 			return nil
 		}
 		s := *stored
-		s.Heard = p.heard
+		s.Heard = p.heardAt
 		return &s
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// vitalsBytes bounds the size of a vitalsRecord in JSON without its warning, and that of an unproven position.
+// vitalsBytes bounds the JSON size of a vitalsRecord without its Warning, plus that of record.Unproven.
 const vitalsBytes = 280
 
 // vitalsRecord is [placement.Vitals] on the wire. Older leaders ignore it.
@@ -21,14 +21,14 @@ type vitalsRecord struct {
 	Warning     string          `json:"warning,omitempty"`
 }
 
-// vitalNews reports whether the leader may act on the change of health from a to b.
-func vitalNews(a, b *placement.Standing) bool {
+// isUrgentVitalsChange reports whether a replica's health has changed in a way that the leader may act on.
+func isUrgentVitalsChange(a, b *placement.Standing) bool {
 	v, w := &a.Vitals, &b.Vitals
 	return v.Space != w.Space || v.NotApplying != w.NotApplying || (v.Busy == 0) != (w.Busy == 0) ||
 		(b.Sealed != 0 && !equal(a.Unproven, b.Unproven))
 }
 
-// sameVitals reports whether nothing of the health has changed from a to b, given that there are no news.
+// sameVitals reports whether two reports agree in the health fields whose changes are not urgent.
 func sameVitals(a, b *placement.Standing) bool {
 	v, w := &a.Vitals, &b.Vitals
 	return v.Busy == w.Busy && v.Progress == w.Progress && v.Warning == w.Warning && equal(a.Unproven, b.Unproven) &&

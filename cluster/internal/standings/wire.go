@@ -8,22 +8,23 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// Method is that of the node port with which a [Request] is sent.
+// Method is the name of the RPC that carries a [Request].
 const Method = "standings"
 
-// Request has standings that have changed on a node. Without any, it says that all still hold.
+// Request carries the replica status reports that have changed on a node. A request without reports
+// confirms the earlier ones.
 type Request struct {
 	Node        placement.NodeID      `json:"node"`
 	Incarnation placement.Incarnation `json:"incarnation"`
 	Number      uint64                `json:"number"` // grows with each request of the process
-	// After is the number of the last request that was answered. 0 = forget all earlier standings.
+	// After is the number of the last request that was answered. 0 = forget all earlier reports.
 	After  uint64   `json:"after,omitempty"`
 	Copies []record `json:"copies,omitempty"`
 }
 
 // Answer is the leader's answer to a [Request].
 type Answer struct {
-	Missed bool `json:"missed,omitempty"` // it lacks the request After, and has ignored this one
+	Missed bool `json:"missed,omitempty"` // the leader lacks request number After, and has ignored this one
 }
 
 // record is a [placement.Standing] on the wire.
@@ -60,8 +61,8 @@ const (
 	nodesMax     = 64  // in a list; no chain has more members
 )
 
-// recordOf returns s, which may be nil, within the limits. An address that the log would refuse becomes an
-// error, so that the operator sees it.
+// recordOf converts a status report, which may be nil, to its wire form, truncated to the limits. An
+// address that the log would refuse becomes an error, so that the operator sees it.
 func recordOf(chain placement.ChainID, s *placement.Standing) record {
 	if s == nil {
 		return record{Chain: chain}
@@ -123,9 +124,9 @@ func (r *record) bytes() int {
 	return size
 }
 
-// news reports whether the leader may act on the change from a to b, either of which may be nil. Other
-// changes are progress.
-func news(a, b *placement.Standing) bool {
+// isUrgentChange reports whether two status reports, either of which may be nil, differ in a way that the
+// leader may act on. Other changes, such as a growing offset, are only progress, and can wait.
+func isUrgentChange(a, b *placement.Standing) bool {
 	if a == nil || b == nil {
 		return a != b
 	}
@@ -134,13 +135,13 @@ func news(a, b *placement.Standing) bool {
 		return true
 	}
 	return a.ID != b.ID || a.Address != b.Address || a.Sealed != b.Sealed || (a.Error == "") != (b.Error == "") ||
-		a.Checked != b.Checked || a.SetsAside != b.SetsAside || a.Renewing != b.Renewing || vitalNews(a, b) ||
+		a.Checked != b.Checked || a.SetsAside != b.SetsAside || a.Renewing != b.Renewing || isUrgentVitalsChange(a, b) ||
 		a.Leads != b.Leads || a.Serving != b.Serving || a.DetachedAt != b.DetachedAt || !slices.Equal(a.Detached, b.Detached) ||
 		!slices.EqualFunc(a.Lags, b.Lags, func(x, y placement.Lag) bool { return x.Node == y.Node })
 }
 
-// same reports whether nothing at all has changed from a to b.
-func same(a, b *placement.Standing) bool {
-	return !news(a, b) && (a == nil || a.Error == b.Error && slices.Equal(a.Lags, b.Lags) && sameVitals(a, b) &&
+// isUnchanged reports whether nothing at all has changed from a to b.
+func isUnchanged(a, b *placement.Standing) bool {
+	return !isUrgentChange(a, b) && (a == nil || a.Error == b.Error && slices.Equal(a.Lags, b.Lags) && sameVitals(a, b) &&
 		(a.Position == nil || *a.Position == *b.Position))
 }

@@ -12,8 +12,9 @@ import (
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
-// echoer sends and answers the calls that measure links and disks.
-type echoer struct {
+// linkProber sends and answers link probes ([rpc.EchoRequest]), which measure the network between two
+// nodes and report the delays of disks.
+type linkProber struct {
 	core
 	caller     *transport.Caller
 	leader     *leader.Loop
@@ -21,16 +22,16 @@ type echoer struct {
 	conditions *ownConditions
 }
 
-// echo asks a node, possibly this one, how it fares (docs/internals/rules.md#s33).
-func (e *echoer) echo(ctx context.Context, instance string, request rpc.EchoRequest) (rpc.EchoAnswer, error) {
+// probeLink sends a link probe to a node, possibly this one (docs/internals/rules.md#s33).
+func (e *linkProber) probeLink(ctx context.Context, instance string, request rpc.EchoRequest) (rpc.EchoAnswer, error) {
 	if instance == e.member.Instance() {
-		return e.answerEcho(ctx, e.member.Identity(), request)
+		return e.answerLinkProbe(ctx, e.member.Identity(), request)
 	}
 	return rpc.CallTargetOften[rpc.EchoAnswer](ctx, e.caller, e.consensus.Target(instance), rpc.MethodEcho, request)
 }
 
-// answerEcho waits for no disk, so that the time of the call is that of the network.
-func (e *echoer) answerEcho(
+// answerLinkProbe answers a link probe. It never waits for a disk, so the round trip measures only the network.
+func (e *linkProber) answerLinkProbe(
 	ctx context.Context, from transport.Identity, asked rpc.EchoRequest,
 ) (rpc.EchoAnswer, error) {
 	if asked.Links != nil {
@@ -38,7 +39,7 @@ func (e *echoer) answerEcho(
 		return rpc.EchoAnswer{Leader: leaderInstance(e.consensus)}, nil
 	}
 	if asked.Peer != "" {
-		return e.echoPeer(ctx, asked.Peer), nil
+		return e.probePeerLink(ctx, asked.Peer), nil
 	}
 	data, content := e.disks.dataTimes.get(), e.disks.contentTimes.get()
 	answer := rpc.EchoAnswer{
@@ -51,17 +52,17 @@ func (e *echoer) answerEcho(
 	return answer, nil
 }
 
-// peerTimeout leaves time to tell the leader of a failure.
+// peerTimeout limits a link probe on the leader's behalf. It leaves time to report a failure to the leader.
 const peerTimeout = 700 * time.Millisecond
 
-// echoPeer measures the link to another node for the leader.
-func (e *echoer) echoPeer(ctx context.Context, instance string) (answer rpc.EchoAnswer) {
+// probePeerLink measures the link to another node for the leader.
+func (e *linkProber) probePeerLink(ctx context.Context, instance string) (answer rpc.EchoAnswer) {
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
 	began := time.Now()
-	_, err := e.echo(ctx, instance, rpc.EchoRequest{Padding: strings.Repeat(".", rpc.EchoPadding)})
+	_, err := e.probeLink(ctx, instance, rpc.EchoRequest{Padding: strings.Repeat(".", rpc.EchoPadding)})
 	answer.PeerTook = time.Since(began)
-	if _, replied := errors.AsType[*transport.RPCError](err); err != nil && !replied { // an older build knows no echo
+	if _, replied := errors.AsType[*transport.RPCError](err); err != nil && !replied { // older builds lack the call
 		answer.PeerTook, answer.PeerFailure = peerTimeout, err.Error()
 	}
 	return answer

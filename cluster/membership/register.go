@@ -15,34 +15,34 @@ import (
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
-// Times and limits of enrolment.
+// Times and limits of registration.
 const (
-	viewGap     = 100 * time.Millisecond // minimum between two checks of a changing view
-	joinTimeout = 5 * time.Second        // for one call
-	askMax      = 3                      // addresses tried in one round while no leader is known
+	viewCheckInterval = 100 * time.Millisecond // minimum between two checks of a changing view
+	joinTimeout       = 5 * time.Second        // for one call
+	joinAddressesMax  = 3                      // addresses tried in one attempt while no leader is known
 )
 
-// enrolment is the leader's answer to the announcement of this process.
-type enrolment struct {
+// registration is what the leader has assigned to this process when it registered.
+type registration struct {
 	incarnation placement.Incarnation
 	index       uint64 // views from this index on include the incarnation
 }
 
-// enrolments holds the last enrolment of this process and notifies of changes.
-type enrolments struct {
+// registrationState holds the latest registration of this process, and notifies waiters of changes.
+type registrationState struct {
 	changed wait.Notifier
 	mu      sync.Mutex
-	last    enrolment
+	last    registration
 }
 
-func (e *enrolments) set(to enrolment) {
+func (e *registrationState) set(to registration) {
 	e.mu.Lock()
 	e.last = to
 	e.mu.Unlock()
 	e.changed.Notify()
 }
 
-func (e *enrolments) get() enrolment {
+func (e *registrationState) get() registration {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.last
@@ -50,13 +50,13 @@ func (e *enrolments) get() enrolment {
 
 // Incarnation returns the incarnation of this process, or 0 until it is known. The local
 // view may learn it later.
-func (m *Member) Incarnation() placement.Incarnation { return m.enrolled.get().incarnation }
+func (m *Member) Incarnation() placement.Incarnation { return m.registration.get().incarnation }
 
 // Enrolled returns a channel that is closed when the incarnation changes.
-func (m *Member) Enrolled() <-chan struct{} { return m.enrolled.changed.Next() }
+func (m *Member) Enrolled() <-chan struct{} { return m.registration.changed.Next() }
 
-// announcement returns the join request of this process.
-func (m *Member) announcement() rpc.JoinRequest {
+// joinRequest returns the join request of this process.
+func (m *Member) joinRequest() rpc.JoinRequest {
 	a := m.description()
 	a.Instance, a.Process, a.Ended = m.Instance(), m.process, m.cfg.Ended()
 	a.SetAddresses(m.addresses())
@@ -67,11 +67,11 @@ func (m *Member) announcement() rpc.JoinRequest {
 	return req
 }
 
-// isEnrolled reports whether the state lists this process with its current addresses, and with
-// all of its description that the feature level allows. A view older than the leader's answer
-// cannot tell, so it counts as listed.
-func (m *Member) isEnrolled(view *fsm.View) bool {
-	own := m.enrolled.get()
+// isRegistered reports whether the view lists this process with its current addresses, and with as much of
+// its description as the feature level can store. If the view is older than the leader's answer, the entry
+// has not been applied here yet, and the process counts as registered.
+func (m *Member) isRegistered(view *fsm.View) bool {
+	own := m.registration.get()
 	if own.incarnation == 0 {
 		return false
 	}
@@ -80,12 +80,13 @@ func (m *Member) isEnrolled(view *fsm.View) bool {
 	}
 	self := view.Node(m.cfg.Announce.Node)
 	return self != nil && self.Instance == m.Instance() && self.Incarnation == own.incarnation && self.Addresses == m.addresses() &&
-		m.hasSize(self, view.FeatureLevel) &&
+		m.isSizeRecorded(self, view.FeatureLevel) &&
 		(view.FeatureLevel < placement.GoalsLevel || m.cfg.Announce.AtLevel(view.FeatureLevel).RecordedIn(self))
 }
 
-// Enrol announces this process to the cluster until ctx ends: at the start, and whenever
-// the state does not list it correctly.
+// Enrol registers this process with the leader, which commits the node's description and assigns an
+// incarnation. Until ctx ends, Enrol registers again whenever the replicated state does not describe the
+// process correctly, such as after a restore or a [Member.Resize].
 func (m *Member) Enrol(ctx context.Context) error {
 	select {
 	case <-m.joined:
@@ -94,12 +95,12 @@ func (m *Member) Enrol(ctx context.Context) error {
 	}
 	var attempts attempts
 	failures := 0                                // under the present leader
-	prefixed := m.cfg.Announce.HasPrefixedKeys() // until that has been logged
+	prefixed := m.cfg.Announce.HasPrefixedKeys() // cleared once the message below is logged
 	for {
 		view, leaders := m.cfg.Consensus.View(), m.cfg.Consensus.LeaderChanged()
-		if m.isEnrolled(view) {
+		if m.isRegistered(view) {
 			attempts.failures, failures = 0, 0
-			if prefixed && view.Index >= m.enrolled.get().index && view.FeatureLevel < placement.QuotaLevel {
+			if prefixed && view.Index >= m.registration.get().index && view.FeatureLevel < placement.QuotaLevel {
 				m.log.Info("keys with a prefix wait for a higher feature level", "level", view.FeatureLevel, "needed", placement.QuotaLevel)
 				prefixed = false
 			}
@@ -118,10 +119,10 @@ func (m *Member) Enrol(ctx context.Context) error {
 		if err == nil {
 			m.log.Info("enrolled", "incarnation", answer.Incarnation)
 			m.cfg.Admitted(answer.Incarnation)
-			m.enrolled.set(enrolment{answer.Incarnation, answer.Index})
+			m.registration.set(registration{answer.Incarnation, answer.Index})
 			continue
 		}
-		attempts.failed()
+		attempts.recordFailure()
 		m.logNotJoined(attempts, err)
 		failures++
 		timer := time.NewTimer(wait.Backoff(failures))
@@ -138,8 +139,9 @@ func (m *Member) Enrol(ctx context.Context) error {
 	}
 }
 
-// awaitChange waits for a newer view or size. It returns false if ctx ends, or if this node is drained and
-// has no leader, and so must ask whether it is still a member.
+// awaitChange waits for a newer view or a call of Resize. It returns false if ctx ends, or if this node is
+// drained and knows no leader. A drained node may have been removed without hearing of it, so the caller
+// must then ask whether it is still a member.
 func (m *Member) awaitChange(ctx context.Context, view *fsm.View) bool {
 	var check <-chan time.Time
 	if self := view.Node(m.cfg.Announce.Node); self != nil && self.Process == m.process {
@@ -156,7 +158,7 @@ func (m *Member) awaitChange(ctx context.Context, view *fsm.View) bool {
 	case <-check:
 		return m.cfg.Consensus.Leader() != nil
 	case <-view.Next():
-		wait.Sleep(ctx, viewGap)
+		wait.Sleep(ctx, viewCheckInterval)
 		return true
 	}
 }
@@ -167,7 +169,7 @@ type attempts struct {
 	since    time.Time // time of the first failure
 }
 
-func (a *attempts) failed() {
+func (a *attempts) recordFailure() {
 	if a.failures++; a.failures == 1 {
 		a.since = time.Now()
 	}
@@ -197,13 +199,13 @@ func (m *Member) askToJoin(ctx context.Context) (rpc.JoinAnswer, error) {
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
 	if m.cfg.Consensus.IsLeader() || m.cfg.Consensus.Leader() != nil {
-		answer, err := rpc.AskLeader(ctx, m.cfg.Port, m.cfg.Consensus, rpc.MethodJoin, m.announcement(), m.acceptJoin)
+		answer, err := rpc.AskLeader(ctx, m.cfg.Port, m.cfg.Consensus, rpc.MethodJoin, m.joinRequest(), m.admitSelf)
 		return m.checkLevel(answer, err)
 	}
 	err := m.cfg.Consensus.NotLeader()
 	for _, addr := range m.othersToAsk(ctx) {
 		if m.isSilent(ctx, addr) {
-			continue // would use up the time for the other addresses
+			continue // waiting for this address would leave no time for the others
 		}
 		var answer rpc.JoinAnswer
 		if answer, err = m.joinVia(ctx, addr); err == nil {
@@ -215,7 +217,7 @@ func (m *Member) askToJoin(ctx context.Context) (rpc.JoinAnswer, error) {
 
 // isSilent reports whether a connection to addr times out, as opposed to being refused.
 func (m *Member) isSilent(ctx context.Context, addr string) bool {
-	ctx, cancel := context.WithTimeout(ctx, answerMax)
+	ctx, cancel := context.WithTimeout(ctx, oldAddressTimeout)
 	defer cancel()
 	conn, err := m.cfg.Port.Dial(ctx, transport.KindRPC, addr)
 	if err == nil {
@@ -224,12 +226,12 @@ func (m *Member) isSilent(ctx context.Context, addr string) bool {
 	return err != nil && ctx.Err() != nil
 }
 
-// joinVia asks the node at addr to admit this node, or the leader that it refers to.
+// joinVia sends the join request to addr. If the node there names another leader, joinVia follows that hint once.
 func (m *Member) joinVia(ctx context.Context, addr string) (rpc.JoinAnswer, error) {
 	method := m.joinMethod()
-	answer, err := rpc.Call[rpc.JoinAnswer](ctx, m.cfg.Port, addr, method, m.announcement())
+	answer, err := rpc.Call[rpc.JoinAnswer](ctx, m.cfg.Port, addr, method, m.joinRequest())
 	if hint := rpc.LeaderHint(err); hint != "" && hint != addr {
-		answer, err = rpc.Call[rpc.JoinAnswer](ctx, m.cfg.Port, hint, method, m.announcement())
+		answer, err = rpc.Call[rpc.JoinAnswer](ctx, m.cfg.Port, hint, method, m.joinRequest())
 		return m.checkLevel(answer, rpc.DecodeLeaderError(explainOlderBuild(method, err), hint))
 	}
 	return m.checkLevel(answer, rpc.DecodeError(explainOlderBuild(method, err)))
@@ -249,7 +251,7 @@ func (m *Member) othersToAsk(ctx context.Context) []string {
 	slices.Sort(all)
 	all = slices.DeleteFunc(slices.Compact(all), func(a string) bool { return a == "" || a == own })
 	rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
-	return all[:min(len(all), askMax)]
+	return all[:min(len(all), joinAddressesMax)]
 }
 
 // seedAddresses resolves the seeds. A name that does not resolve is returned as it is.

@@ -40,13 +40,13 @@ func (g *Gossip) ownAddress(ctx context.Context) (netip.AddrPort, <-chan struct{
 }
 
 // runAt gossips under one address until it changes or ctx ends. memberlist cannot change its address, so
-// to the others the next one looks like a restart.
+// to other nodes a new address looks like a restart.
 func (g *Gossip) runAt(ctx context.Context, own netip.AddrPort, changed <-chan struct{}) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	wire := newWire(ctx, g.cfg, own)
 	if lobby.From(ctx) != nil && g.hasCluster() {
-		passive, err := g.answerLobby(wire)
+		passive, err := g.startPassiveLobby(wire)
 		if err != nil {
 			return fmt.Errorf("gossip: %w", err)
 		}
@@ -75,8 +75,8 @@ func (g *Gossip) runAt(ctx context.Context, own netip.AddrPort, changed <-chan s
 	return list.Shutdown()
 }
 
-// loseAll records that no member is known to be alive, so that the next memberlist contacts them.
-func (g *Gossip) loseAll() {
+// markAllDead records that no member is known to be alive, so that the next memberlist contacts them.
+func (g *Gossip) markAllDead() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for id, m := range g.members {
@@ -92,7 +92,7 @@ func (g *Gossip) loseAll() {
 // errLoopback refuses a stream that would tell another machine a loopback address.
 var errLoopback = errors.New("this node gossips a loopback address, and the other one is on another machine")
 
-// leaksLoopback reports whether a stream would do that.
+// leaksLoopback reports whether a stream would gossip this node's loopback address to another machine.
 func (w *wire) leaksLoopback(conn net.Conn) bool {
 	_, _, elsewhere := transport.Ends(conn)
 	return elsewhere && w.own.Addr().IsLoopback()

@@ -46,7 +46,7 @@ func (m *Member) Admit(kind transport.Kind, peer transport.Identity) *transport.
 	own := m.ClusterID()
 	switch {
 	case own != "" && own == peer.ClusterID:
-		if err := m.refuseCopy(context.Background(), m.cfg.Consensus.NodeOf(peer.Instance), peer.Process); err != nil {
+		if err := m.refuseCopiedDir(context.Background(), m.cfg.Consensus.NodeOf(peer.Instance), peer.Process); err != nil {
 			return &transport.Refused{Code: transport.CodeDuplicateInstance, Detail: err.Error()}
 		}
 		return nil
@@ -76,7 +76,7 @@ func (m *Member) Vet(peer transport.Identity) *transport.Refused {
 		"cluster id %s lost its quorum and was recovered under another id; node %q is not part of that yet", peer.ClusterID, peer.Node)}
 }
 
-// RefusedBy ends this node if its cluster was recovered without it.
+// RefusedBy handles a peer's refusal of a stream. It stops this node if the cluster was recovered without it.
 func (m *Member) RefusedBy(r *transport.Refused) {
 	if r.Code == codeRecovered {
 		m.expel(fmt.Errorf("%s; to rejoin and keep the content on this node, run: "+

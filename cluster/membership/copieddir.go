@@ -11,18 +11,18 @@ import (
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
-// answerMax is how long a process has to answer at an address that may be out of date. A
+// oldAddressTimeout is how long a process has to answer at an address that may be out of date. A
 // node that restarts at a new address waits this long for its old one.
-const answerMax = time.Second
+const oldAddressTimeout = time.Second
 
-// successorsMax limits the cache. Evicted entries are checked again.
+// successorsMax limits the size of [successors]. Evicted entries are checked again.
 const successorsMax = 4096
 
 // successors caches which process has replaced one that the state still lists, so that
 // not every stream of the new process needs a check.
 type successors struct {
 	mu sync.Mutex
-	of map[string]string // by the replaced process
+	of map[string]string // maps the id of a replaced process to that of its successor
 }
 
 func (s *successors) has(gone, now string) bool {
@@ -40,9 +40,9 @@ func (s *successors) set(gone, now string) {
 	s.of[gone] = now
 }
 
-// refuseCopy returns an error if a process runs on a copy of a data directory, that is,
+// refuseCopiedDir returns an error if a process runs on a copy of a data directory, that is,
 // if the state knows another process with that directory and it still answers.
-func (m *Member) refuseCopy(ctx context.Context, known *placement.Node, process string) error {
+func (m *Member) refuseCopiedDir(ctx context.Context, known *placement.Node, process string) error {
 	if known == nil || known.Process == process || m.successors.has(known.Process, process) {
 		return nil
 	}
@@ -58,7 +58,7 @@ func (m *Member) refuseCopy(ctx context.Context, known *placement.Node, process 
 // stillRuns reports whether the process that the state lists for the node answers at its
 // announced address.
 func (m *Member) stillRuns(ctx context.Context, known *placement.Node) bool {
-	ctx, cancel := context.WithTimeout(ctx, answerMax)
+	ctx, cancel := context.WithTimeout(ctx, oldAddressTimeout)
 	defer cancel()
 	conn, err := m.cfg.Port.DialTarget(ctx, transport.KindRPC, transport.Target{Instance: known.Instance, Address: known.Addresses.Node})
 	if err != nil {

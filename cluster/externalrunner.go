@@ -19,11 +19,12 @@ type externalRunner struct {
 
 // requestStarted records a request for assignments until done is called.
 func (p *externalRunner) requestStarted() (done func()) {
-	p.count(1)
-	return func() { p.count(-1) }
+	p.addOpen(1)
+	return func() { p.addOpen(-1) }
 }
 
-func (p *externalRunner) count(requests int) {
+// addOpen changes the number of requests in progress, and restarts the silence timeout.
+func (p *externalRunner) addOpen(requests int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.open += requests

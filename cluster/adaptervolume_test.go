@@ -32,10 +32,10 @@ func TestAdapterVolume(t *testing.T) {
 		{"more is taken than the copy explains", time.Second, report(100, 2), 900},
 		{"the space does not come back", time.Minute, report(100, 2), 500},
 		{"the last copy is gone", time.Minute, nil, 500},
-		{"much later", volumeRemembered, nil, 0},
+		{"much later", volumeReadingTTL, nil, 0},
 	} {
 		now += step.after
-		v.note("db", step.standing)
+		v.recordStatus("db", step.standing)
 		if got := v.sample().RoomBytes; got != step.room {
 			t.Errorf("%s: the room is %d, want %d", step.name, got, step.room)
 		}

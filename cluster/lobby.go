@@ -9,6 +9,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
+// newLobby creates the record of the nodes that gossip finds before this node is in a cluster (see package lobby).
 func newLobby(cfg Config) *lobby.Lobby {
 	l := lobby.New()
 	l.MayBootstrap = cfg.BootstrapExpect > 0
@@ -16,7 +17,7 @@ func newLobby(cfg Config) *lobby.Lobby {
 	return l
 }
 
-// withLobby gives a part the node's lobby.
+// withLobby wraps run so that its context carries the node's [lobby.Lobby].
 func (n *Node) withLobby(run func(context.Context) error) func(context.Context) error {
 	return func(ctx context.Context) error { return run(lobby.With(ctx, n.lobby)) }
 }
@@ -31,7 +32,8 @@ func (n *Node) leaveLobby(ctx context.Context) error {
 	}
 }
 
-// answerPledge adds the voters to a member's answer, if the caller has shown that it could gossip with them.
+// answerPledge answers a request of the bootstrap protocol (package pledge). If this node is a member and
+// the caller's gossip key matches, the answer also lists the voters, through which the caller can join.
 func (c core) answerPledge(ctx context.Context, peer transport.Identity, req rpc.PledgeRequest) (seeds.Answer, error) {
 	reply, err := c.member.AnswerPledge(ctx, peer, req)
 	answer := seeds.Answer{PledgeAnswer: reply}

@@ -18,8 +18,8 @@ func (n *Node) Resize(capacityBytes int64, capabilities placement.Capabilities) 
 	return nil
 }
 
-// DataBytes returns how much of its volume the data directory may take for the log, the snapshots and
-// the history. It grows with a state of more than 64 MiB.
+// DataBytes returns how much of its volume the data directory may take for the log, the snapshots and the
+// history. The amount grows once the replicated state exceeds 64 MiB.
 func (n *Node) DataBytes() int64 {
 	return cmp.Or(n.cfg.HistoryBytes, history.SizeDefault) + n.consensus.DiskBytes()
 }

@@ -10,9 +10,10 @@ import (
 )
 
 const (
-	// An adapter reports its volume only with a copy. A node that has given up its last copy goes on publishing
-	// the last reading for this long, because balance would otherwise refill a full volume at once.
-	volumeRemembered = time.Hour
+	// An adapter reports its volume only with a copy. A node that has given up its last copy goes on
+	// publishing the last reading for this long, because the rebalancer would otherwise refill a full volume
+	// at once.
+	volumeReadingTTL = time.Hour
 	// A copy counts as being filled for this long after its last progress.
 	fillingFor = 15 * time.Second
 )
@@ -44,8 +45,8 @@ func newAdapterVolume(cfg Config, view func() *fsm.View) *adapterVolume {
 	}
 }
 
-// note takes the standing of a copy, or nil if the copy is gone.
-func (v *adapterVolume) note(chain placement.ChainID, s *placement.Standing) {
+// recordStatus records the disk space from a replica's status report. s is nil if the copy is gone.
+func (v *adapterVolume) recordStatus(chain placement.ChainID, s *placement.Standing) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if s == nil || s.Vitals.FreeBytes == nil {
@@ -69,7 +70,7 @@ func (v *adapterVolume) note(chain placement.ChainID, s *placement.Standing) {
 
 func (v *adapterVolume) remember(room int64) {
 	v.room = max(room, 1) // 0 would be unknown
-	v.forgetAt = v.elapsed() + volumeRemembered
+	v.forgetAt = v.elapsed() + volumeReadingTTL
 }
 
 // sample returns the readings of the machine, with those of the volume if they are known.
@@ -93,8 +94,9 @@ func (v *adapterVolume) sample() placement.Sample {
 			filling += c.size
 		}
 	}
-	// The used bytes leave out a new copy until it is ready, and a full copy that is about to replace an old one.
-	// The space that these take is not lost to other files, so it does not lower the room.
+	// The room is the space that this node's copies may use: the free bytes, plus those that they use already.
+	// UsedBytes omits a new copy until it is ready, and a full copy that is about to replace an old one. Such
+	// copies reduce the free bytes, but must not make the room seem to shrink.
 	usage := v.view().Usage(v.node)
 	room := s.FreeBytes + usage.UsedBytes
 	borrowed := max(filling, usage.ReservedBytes)

@@ -18,23 +18,33 @@ import (
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
-// AnswerJoin admits a node or refuses it. Only the leader can do this.
+// This file has the leader's side of joining and leaving, and [Member.Leave]. The joining node's side is in
+// bootstrap.go and register.go.
+
+// AnswerJoin handles a join request, with which a new node joins the cluster or a restarted member
+// registers its process. Only the leader admits nodes; other nodes return a [*rpc.NotLeaderError].
 func (m *Member) AnswerJoin(ctx context.Context, peer transport.Identity, req rpc.JoinRequest) (rpc.JoinAnswer, error) {
 	if a := &req.Announce; a.Instance != peer.Instance || a.Process != peer.Process || string(a.Node) != peer.Node {
 		return rpc.JoinAnswer{}, errors.New("a node can only join as itself")
 	}
-	// A follower checks a new node too, because the leader may be an older build.
+	// Followers check the gossip key of a new node too, because a leader with an older build does not.
 	if code := m.keyMismatch(peer, req.Key); code != "" && peer.ClusterID == "" {
 		return rpc.JoinAnswer{}, m.refuseKey(peer, code)
 	}
 	return m.admitProcess(ctx, peer, req)
 }
 
-// acceptJoin admits the leader's own process.
-func (m *Member) acceptJoin(ctx context.Context, req rpc.JoinRequest) (rpc.JoinAnswer, error) {
+// admitSelf admits the leader's own process.
+func (m *Member) admitSelf(ctx context.Context, req rpc.JoinRequest) (rpc.JoinAnswer, error) {
 	return m.admitProcess(ctx, m.Identity(), req)
 }
 
+// admitProcess is the leader's side of a join. It commits the announcement of the process, which assigns
+// an incarnation, and adds a new server to the raft configuration as a nonvoter. Package leader decides
+// later whether the server gets a vote.
+//
+// It refuses a node that was removed, has the wrong gossip key, runs on a copied data directory, has too
+// low a feature level, or claims the id or the address of a running node.
 func (m *Member) admitProcess(
 	ctx context.Context, peer transport.Identity, req rpc.JoinRequest,
 ) (rpc.JoinAnswer, error) {
@@ -46,19 +56,20 @@ func (m *Member) admitProcess(
 	if err := m.refuseRemoved(ctx, term, req); err != nil {
 		return rpc.JoinAnswer{}, err
 	}
-	candidate, err := m.checkKey(ctx, peer, req)
+	mustProveKey, err := m.checkKey(ctx, peer, req)
 	if err != nil {
 		return rpc.JoinAnswer{}, err
 	}
-	if w := req.Whole; w != nil { // only what it describes: the identity has been checked in Announce
+	if w := req.Whole; w != nil { // take only labels and capabilities: the identity in Whole is unchecked
 		req.Announce.Labels, req.Announce.Numbers, req.Announce.Texts = w.Labels, w.Numbers, w.Texts
 	}
 	a := *req.Announce.AtLevel(state.View().FeatureLevel)
-	if err := m.refuseCopy(ctx, consensus.NodesByInstance(state.View())[a.Instance], a.Process); err != nil {
+	if err := m.refuseCopiedDir(ctx, consensus.NodesByInstance(state.View())[a.Instance], a.Process); err != nil {
 		return rpc.JoinAnswer{}, err
 	}
 	if hasJoined(state.View(), term, a) {
-		// Once this is committed, so is the raft configuration, which came before it.
+		// The configuration change that added the server may not be committed yet. It precedes this entry in the
+		// log, so it is committed when this entry is.
 		a.Ended = 0
 		result, err := propose(ctx, term, a.Node, "asked to join again", &a)
 		return joinAnswer(state.View(), result.Incarnation), err
@@ -88,44 +99,44 @@ func (m *Member) admitProcess(
 	if err := m.freeAddress(ctx, term, a); err != nil {
 		return rpc.JoinAnswer{}, err
 	}
-	if candidate { // not earlier: with the cluster id, it accepts raft streams meant for a stale server
+	// An older build now gets the cluster id, but no incarnation, so that it can prove its gossip key.
+	if mustProveKey { // only now: with the id, the node would accept raft streams meant for a stale server
 		return joinAnswer(state.View(), 0), nil
 	}
 	decided := m.cfg.Supersede(a.Node)
-	result, err := enter(ctx, term, a)
+	result, err := commitJoin(ctx, term, a)
 	decided(!errors.Is(err, consensus.ErrOutcomeUnknown))
 	if err != nil {
 		return rpc.JoinAnswer{}, err
 	}
-	m.cfg.RaiseLevel(ctx, term) // a new cluster may now be complete
+	m.cfg.RaiseLevel(ctx, term) // this may have been the last server that a new cluster waited for
 	answer := joinAnswer(state.View(), result.Incarnation)
 	answer.Heartbeat = term.FirstHeartbeat()
 	return answer, nil
 }
 
-// enter commits the announcement of a process and its server in the raft configuration,
-// both at once, so that many nodes can join quickly. If the state machine refuses the
-// process, a new server is removed again.
-func enter(ctx context.Context, term *consensus.Term, a fsm.Announce) (result fsm.Result, err error) {
+// commitJoin commits the announcement of a process and adds its server to the raft configuration. It does
+// both concurrently, so that many nodes can join quickly. If the state machine refuses the announcement, a
+// server that was just added is removed again.
+func commitJoin(ctx context.Context, term *consensus.Term, a fsm.Announce) (result fsm.Result, err error) {
 	id, before := raft.ServerID(a.Instance), term.Servers()
 	var announcing sync.WaitGroup
 	announcing.Go(func() { result, err = propose(ctx, term, a.Node, "process started", &a) })
-	notAdded := addServer(ctx, term, id, raft.ServerAddress(a.Addresses.Node))
+	addErr := addServer(ctx, term, id, raft.ServerAddress(a.Addresses.Node))
 	announcing.Wait()
 	isNew := !slices.ContainsFunc(before, func(s raft.Server) bool { return s.ID == id })
-	if _, refused := errors.AsType[*rpc.RefusedError](err); refused && isNew && notAdded == nil {
+	if _, refused := errors.AsType[*rpc.RefusedError](err); refused && isNew && addErr == nil {
 		return result, errors.Join(err, term.Remove(ctx, id))
 	}
-	return result, cmp.Or(err, notAdded)
+	return result, cmp.Or(err, addErr)
 }
 
 func joinAnswer(view *fsm.View, incarnation placement.Incarnation) rpc.JoinAnswer {
 	return rpc.JoinAnswer{ClusterID: view.ClusterID, Incarnation: incarnation, Index: view.Index, Heartbeat: view.Heartbeat.Timeout}
 }
 
-// hasJoined reports whether the leader has already admitted a process. While many nodes
-// join, some give up waiting for the answer and ask again. They must not wait for the
-// others again.
+// hasJoined reports whether the leader has already admitted a process. While many nodes join, some give up
+// waiting for the answer and ask again. Such a retry must not queue behind the other joins a second time.
 func hasJoined(view *fsm.View, term *consensus.Term, a fsm.Announce) bool {
 	n := view.Node(a.Node)
 	return n != nil && n.Instance == a.Instance && n.Process == a.Process && n.Addresses == placement.Addresses(a.Addresses) &&
@@ -146,8 +157,12 @@ func propose(ctx context.Context, term *consensus.Term, node placement.NodeID, r
 	return results[0], nil
 }
 
-// removeStaleServers removes an older server that has the same node id. If it may still be
-// alive, it refuses the new node instead.
+// removeStaleServers removes from the raft configuration a server that has the joining node's id, but
+// another data directory. Unless that server is dead or has left, it refuses the joining node instead.
+//
+// Suppose that n1 and n2 have stored an entry that n3 lacks, and n2 comes back with a wiped disk. If the
+// new n2 inherited the old one's vote, it could elect n3, and the committed entry would be lost. So the
+// old server is removed, and the new one starts as a nonvoter (docs/internals/rules.md#s14).
 func (m *Member) removeStaleServers(ctx context.Context, term *consensus.Term, a fsm.Announce) error {
 	old := m.cfg.Consensus.View().Node(a.Node)
 	if old == nil || old.Instance == a.Instance || !slices.ContainsFunc(term.Servers(), func(s raft.Server) bool { return string(s.ID) == old.Instance }) {
@@ -160,8 +175,8 @@ func (m *Member) removeStaleServers(ctx context.Context, term *consensus.Term, a
 	return term.Remove(ctx, raft.ServerID(old.Instance))
 }
 
-// freeAddress takes the announced address from another server that the raft configuration lists
-// there. That server keeps its vote: it may have moved, or come back elsewhere with its data
+// freeAddress clears the address of another server that the raft configuration lists at the joining node's
+// address. That server keeps its vote: it may have moved, or come back elsewhere with its data
 // (docs/internals/rules.md#s27). If it still answers at the address, the new node is refused instead.
 func (m *Member) freeAddress(ctx context.Context, term *consensus.Term, a fsm.Announce) error {
 	for _, s := range term.Servers() {

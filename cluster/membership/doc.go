@@ -1,6 +1,6 @@
-// Package membership is a part of a Holdfast node: it manages which cluster a node belongs to: how it
-// bootstraps a cluster, joins one or leaves it, who may connect to it, and how the leader admits other
-// nodes. [OpenOffline] recovers a cluster that has lost its majority.
+// Package membership is a part of a Holdfast node: it manages which cluster the node belongs to. That
+// includes how the node bootstraps a cluster, joins one or leaves it, who may connect to it, and how the
+// leader admits other nodes. [OpenOffline] recovers a cluster that has lost its majority.
 //
 // # Joining
 //

@@ -89,7 +89,7 @@ type Member struct {
 type ids struct {
 	instance, clusterID string
 	dir                 string
-	former              []string // cluster ids from before recoveries, newest first
+	former              []string // cluster ids from before recoveries, oldest first
 }
 
 func idsOf(dir *datadir.Dir) *ids {

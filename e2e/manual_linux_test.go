@@ -3,7 +3,10 @@
 package e2e
 
 import (
+	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -40,4 +43,39 @@ func TestManualRuns(t *testing.T) {
 		}
 	}
 	all.Wait()
+}
+
+// The five main pages also work when a reader follows them in the order of the index, with one `holdfast dev`.
+func TestMainPagesInOrder(t *testing.T) {
+	t.Parallel()
+	index, err := os.ReadFile("../docs/README.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	links := regexp.MustCompile(`(?m)^\d\. \[.*?\]\((.*?)\)`).FindAllStringSubmatch(string(index), -1)
+	if len(links) != 5 {
+		t.Fatalf("the index numbers %d pages, want 5", len(links))
+	}
+	tests := testNames(t)
+	// The reader also types the commands for this cluster that a page shows without a prompt or output.
+	bareCommand := regexp.MustCompile(`(?m)^holdfast (config|chain|node|scores|plan) (.*\\\n)*.*`)
+	pages := make([][]pageStep, len(links))
+	for i, link := range links {
+		text, err := os.ReadFile("../docs/" + link[1])
+		if err != nil {
+			t.Fatal(err)
+		}
+		pages[i], err = pageSteps(bareCommand.ReplaceAllString(string(text), "$$ $0 >/dev/null 2>&1"), tests)
+		if err != nil {
+			t.Fatalf("docs/%s:%v", link[1], err)
+		}
+	}
+	sh := newPageShell(t, "", slices.Concat(pages...))
+	for i, steps := range pages {
+		sh.page = "docs/" + links[i][1]
+		for _, step := range steps {
+			sh.follow(step)
+		}
+		sh.checkJobs()
+	}
 }

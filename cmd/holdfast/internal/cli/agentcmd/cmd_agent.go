@@ -33,7 +33,7 @@ second one stops it at once. If its disk fails, the process exits; let a supervi
     --listen 10.0.0.2:7400 --http 10.0.0.2:7401 --join 10.0.0.1:7400 --join 10.0.0.3:7400 \
     --tls-ca ca.pem --tls-cert n2.pem --tls-key n2-key.pem \
     --gossip-key-file gossip.keys --auth-file tokens.yaml
-  holdfast agent --config /etc/holdfast.yaml`,
+  holdfast agent --config /etc/holdfast/holdfast.yaml`,
 	}
 	v := newAgentFlags(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {

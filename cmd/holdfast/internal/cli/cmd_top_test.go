@@ -25,7 +25,7 @@ func TestTopPiped(t *testing.T) {
 	})
 	r := execute(t, c.environ(), "", "top")
 	if r.code != kit.ExitDone || !strings.Contains(r.out, "lab") ||
-		!strings.Contains(r.out, "n1  leads") || strings.Contains(r.out, "\x1b") {
+		!strings.Contains(r.out, "n1    leads") || strings.Contains(r.out, "\x1b") {
 		t.Errorf("exit %d, %q, %s", r.code, r.err, r.out)
 	}
 	if r := execute(t, c.environ(), "", "top", "-o", "json"); r.code != kit.ExitUsage ||

@@ -14,6 +14,7 @@ import (
 const (
 	nameMax   = 16  // columns for the name of a node
 	wide      = 120 // from so many columns on, there is room for lanes
+	headed    = 20  // from so many rows on, tables have column headings
 	roomy     = 30  // from so many rows on, answers may take more than one
 	tall      = 36  // from so many rows on, the first page says why the chosen chain is where it is
 	questions = 13  // columns
@@ -56,7 +57,7 @@ func (p *Picture) home(w *world, s *State, v *View) {
 	p.poolsBriefly(w, v)
 	rows := len(w.nodes)
 	if v.Height > 0 {
-		others := 5 // the copies left, a caption, what is not drawn, a blank line and the foot
+		others := 5 // the headings, the copies left, a caption, what is not drawn, and the foot
 		if v.Width >= wide {
 			others += 2 // tags
 		}
@@ -181,6 +182,9 @@ func (s *says) fitting(width int) string {
 	}
 	return first
 }
+
+// hasHeadings reports whether the terminal can spare a row for the column headings of a table.
+func (v *View) hasHeadings() bool { return v.Height == 0 || v.Height >= headed }
 
 // room returns how many lines are left above the keys.
 func (p *Picture) room(v *View) int {

@@ -122,8 +122,12 @@ func (n *node) row() row {
 // columns are the widths of names and numbers.
 type columns struct{ name, about, copies int }
 
-func columnsOf(rows []row) columns {
+func columnsOf(rows []row, headings bool) columns {
 	c := columns{2, 6, 2} // with room for "no answer"
+	if headings {
+		c.name = len("NODE")
+		c.copies = len("COPIES")
+	}
 	for i := range rows {
 		r := &rows[i]
 		c.name = min(nameMax, max(c.name, displaywidth.String(r.name)))
@@ -136,6 +140,15 @@ func columnsOf(rows []row) columns {
 }
 
 func (c columns) width() int { return 1 + c.name + 2 + c.about + 1 + c.copies + 2 }
+
+// headings returns the headings above the labels of the rows.
+func (c columns) headings(zones bool) line {
+	name := "NODE"
+	if zones {
+		name = "ZONE"
+	}
+	return line{{plain, fmt.Sprintf(" %-*s  %-*s %*s  ", c.name, name, c.about, "ABOUT", c.copies, "COPIES")}}
+}
 
 // label returns the name of a row and what it has.
 func (r *row) label(c columns, chosen bool) line {
@@ -170,7 +183,7 @@ func bar(part float64, width int) string {
 // machine, and only those chains have a column that lack copies, move or are chosen.
 func (p *Picture) loom(w *world, s *State, v *View, most int) {
 	rows, at := w.rows(most, v.Node)
-	c := columnsOf(rows)
+	c := columnsOf(rows, v.hasHeadings())
 	room := v.Width - c.width()
 	var past *lanes
 	if v.Width >= wide {
@@ -191,8 +204,23 @@ func (p *Picture) loom(w *world, s *State, v *View, most int) {
 	for i := range rows {
 		largest = max(largest, rows[i].copies)
 	}
+	start := c.width()
+	if bars > 0 {
+		start += bars + 2
+	}
 	if past != nil && v.Height >= roomy {
 		p.tags(newWorld(s, v.Now), v, past, c.width()+room+2)
+	}
+	if v.hasHeadings() && len(rows) > 0 {
+		l := c.headings(rows[0].node == nil)
+		if len(shown) > 0 {
+			const title = "CHAINS" // it begins further left if only a few chains follow the bars
+			l = append(l.to(min(start, c.width()+room-len(title)-1)), span{plain, title})
+		}
+		if past != nil && len(past.steps) > 0 {
+			l = append(l.to(c.width()+room+2), span{plain, "HISTORY"})
+		}
+		p.add(v.Width, l...)
 	}
 	for i := range rows {
 		r := &rows[i]
@@ -207,10 +235,6 @@ func (p *Picture) loom(w *world, s *State, v *View, most int) {
 			l = append(l.to(c.width()+room+2), past.of(r.node.ID)...)
 		}
 		p.add(v.Width, l...)
-	}
-	start := c.width()
-	if bars > 0 {
-		start += bars + 2
 	}
 	p.copiesLeft(w, v, shown, start, past, c.width()+room+2)
 	p.caption(shown, v, start)

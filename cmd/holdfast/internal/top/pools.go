@@ -214,18 +214,28 @@ func troubledFirst(all []api.Worker) []api.Worker {
 
 // workers lists those in trouble, and those that own most. If there is no room for all, a histogram comes first.
 func (p *Picture) workers(v *View, all []api.Worker) {
-	const eventRows = 5
-	if len(all) > p.room(v)-eventRows {
+	reserved := 5 // rows, for the events
+	if v.hasHeadings() {
+		reserved++
+	}
+	if len(all) > p.room(v)-reserved {
 		p.shares(v, all)
 		p.add(v.Width)
 	}
-	shown := troubledFirst(all)[:min(len(all), max(1, p.room(v)-eventRows))]
+	shown := troubledFirst(all)[:min(len(all), max(1, p.room(v)-reserved))]
 	var ids, names, addresses int // widths
 	for i := range shown {
 		k := &shown[i]
 		ids = max(ids, len(k.Node))
 		names = min(2*nameMax, max(names, displaywidth.String(string(k.Name))))
 		addresses = min(2*nameMax, max(addresses, len(k.Address)))
+	}
+	if v.hasHeadings() {
+		ids = max(ids, len("WORKER"))
+		names = max(names, len("NAME"))
+		addresses = max(addresses, len("ADDRESS"))
+		headings := " " + pad("WORKER", ids+2) + pad("NAME", names+2) + pad("ADDRESS", addresses+2) + "OWNS"
+		p.add(v.Width, span{plain, headings})
 	}
 	for i := range shown {
 		k := &shown[i]

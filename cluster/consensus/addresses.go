@@ -17,8 +17,9 @@ import (
 // message, and a cluster may have a thousand nodes.
 const bookMaxAge = 200 * time.Millisecond
 
-// A large book is costly to build, so it is kept longer while the state and the raft configuration still agree with
-// it. Only news from gossip waits that long, and the locator finds a node that has moved without it.
+// In a large cluster the address book is costly to build, so it is cached longer, as long as the state's nodes and
+// the raft configuration are unchanged. That delays only addresses from gossip, and the [locator] can find a node
+// that has moved without those.
 const (
 	bookKeptPerNode = 30 * time.Millisecond
 	bookKeptMax     = 5 * time.Second
@@ -26,46 +27,46 @@ const (
 
 // addressBook maps each instance to its address and to its node in the state.
 type addressBook struct {
-	made    time.Time
-	checked time.Time // when it was last compared with the state and with servers
-	servers []raft.Server
-	named   []Server // servers, with their nodes
-	address map[string]string
-	listed  map[string][]string // by the raft configuration, the state and gossip, in this order
-	node    map[string]*placement.Node
+	builtAt      time.Time
+	checkedAt    time.Time // when the book was last compared with the state and the raft configuration
+	servers      []raft.Server
+	namedServers []Server // the raft configuration, with node ids
+	address      map[string]string
+	listed       map[string][]string // each instance's addresses in the raft configuration, the state and gossip
+	node         map[string]*placement.Node
 }
 
-// addresses returns the cached book or builds a new one. An address that the locator has found
-// overrides that from gossip, then come the state and the raft configuration.
+// addresses returns the cached address book, or builds a new one. If the sources disagree about an address, the
+// order of precedence is: the locator, gossip, the state, the raft configuration.
 func (r *Runtime) addresses() *addressBook {
-	if b := r.book.Load(); b != nil && len(b.node) == r.View().Nodes.Len() && time.Since(b.checked) < bookMaxAge {
+	if b := r.book.Load(); b != nil && len(b.node) == r.View().Nodes.Len() && time.Since(b.checkedAt) < bookMaxAge {
 		return b
 	}
-	r.building.Lock() // a leader has several goroutines for each server, and each would build its own book
-	defer r.building.Unlock()
+	r.bookMu.Lock() // a leader has several goroutines for each server, and each would build its own book
+	defer r.bookMu.Unlock()
 	now := time.Now()
 	view := r.View()
 	if b := r.book.Load(); b != nil && len(b.node) == view.Nodes.Len() {
-		if now.Sub(b.checked) < bookMaxAge {
+		if now.Sub(b.checkedAt) < bookMaxAge {
 			return b
 		}
-		if b.stillHolds(now, view, r.configuration()) {
+		if b.isStillValid(now, view, r.configuration()) {
 			kept := *b
-			kept.checked = now
-			r.book.CompareAndSwap(b, &kept) // unless the locator has discarded it
+			kept.checkedAt = now
+			r.book.CompareAndSwap(b, &kept) // fails if the locator has discarded the book meanwhile
 			return b
 		}
 	}
 	b := &addressBook{
-		made: now, checked: now, servers: r.configuration(), node: NodesByInstance(view),
+		builtAt: now, checkedAt: now, servers: r.configuration(), node: NodesByInstance(view),
 		address: map[string]string{}, listed: map[string][]string{},
 	}
-	b.named = namedServers(b.servers, b.node)
+	b.namedServers = namedServers(b.servers, b.node)
 	list := func(instance, address string) {
 		b.address[instance], b.listed[instance] = address, append(b.listed[instance], address)
 	}
 	for _, s := range b.servers {
-		list(string(s.ID), dialable(s))
+		list(string(s.ID), dialAddress(s))
 	}
 	for instance, node := range b.node {
 		list(instance, node.Addresses.Node)
@@ -79,26 +80,26 @@ func (r *Runtime) addresses() *addressBook {
 	return b
 }
 
-// stillHolds reports whether the book of a large cluster may be kept.
-func (b *addressBook) stillHolds(now time.Time, view *fsm.View, servers []raft.Server) bool {
+// isStillValid reports whether the book may be cached beyond bookMaxAge, which only large clusters do.
+func (b *addressBook) isStillValid(now time.Time, view *fsm.View, servers []raft.Server) bool {
 	kept := min(time.Duration(len(servers))*bookKeptPerNode, bookKeptMax)
-	if len(servers) < manyServers || now.Sub(b.made) >= kept {
+	if len(servers) < manyServers || now.Sub(b.builtAt) >= kept {
 		return false
 	}
 	same := slices.Equal(b.servers, servers)
 	view.Nodes.Ascend("", func(_ placement.NodeID, n *placement.Node) bool {
-		same = same && b.node[n.Instance] == n // the state replaces a node that changes
+		same = same && b.node[n.Instance] == n // comparing pointers is enough: nodes in the state are immutable
 		return same
 	})
 	return same
 }
 
-// noAddress returns what the raft configuration lists for a server whose address another one
-// has taken. raft refuses empty and duplicate addresses.
+// noAddress returns a unique placeholder for a server whose address another server has taken. raft refuses empty
+// and duplicate addresses in its configuration.
 func noAddress(id raft.ServerID) raft.ServerAddress { return raft.ServerAddress("unknown/" + id) }
 
-// dialable returns the address of a server in the raft configuration, or "" if it has none.
-func dialable(s raft.Server) string {
+// dialAddress returns the address of a server in the raft configuration, or "" if it has none.
+func dialAddress(s raft.Server) string {
 	if s.Address == noAddress(s.ID) {
 		return ""
 	}
@@ -110,15 +111,15 @@ func (r *Runtime) AddressOf(instance string) string {
 	if address, ok := r.addresses().address[instance]; ok {
 		return address
 	}
-	for _, s := range r.configuration() { // it may be newer than the book
+	for _, s := range r.configuration() { // the configuration may be newer than the book
 		if string(s.ID) == instance {
-			return dialable(s)
+			return dialAddress(s)
 		}
 	}
 	return ""
 }
 
-// Target returns the target for streams to an instance.
+// Target returns what is needed to dial an instance: its id and its current address.
 func (r *Runtime) Target(instance string) transport.Target {
 	return transport.Target{Instance: instance, Address: r.AddressOf(instance)}
 }
@@ -224,12 +225,11 @@ func (r *Runtime) NotLeader() error { return &rpc.NotLeaderError{Leader: r.Leade
 // term.
 func (r *Runtime) IsLeader() bool {
 	t := r.term.Load()
-	return t != nil && !t.Deposed() // on a slow disk, raft reports that much later
+	return t != nil && !t.Deposed() // on a slow disk, raft signals the loss of leadership much later
 }
 
-// Serving returns the present term if this node leads, or nil. If the node has just been
-// elected, it first waits until the term serves, or ctx ends: a caller that was refused
-// would try again later than necessary.
+// Serving returns the current term if this node leads, or nil. If the node has just been elected, Serving waits
+// until the term accepts requests or ctx ends. That is faster than refusing the caller and letting it retry.
 func (r *Runtime) Serving(ctx context.Context) *Term {
 	for {
 		changed := r.LeaderChanged()

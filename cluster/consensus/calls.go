@@ -2,8 +2,8 @@ package consensus
 
 import "sync"
 
-// callTracker counts the calls that use a raft server, so that they can end before it shuts down.
-// After that, raft never answers a call whose entry is committed but not yet applied.
+// callTracker counts the calls in progress on a raft server, so that a shutdown can wait for them. After a
+// shutdown, raft never answers a call whose entry is committed but not yet applied.
 type callTracker struct {
 	mu     sync.Mutex
 	closed bool

@@ -22,17 +22,19 @@ func (t *serialTransport) InstallSnapshot(
 	args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader,
 ) error {
 	transfer := &catchup.Transfer{
-		Tracker: &t.behind, To: id, Request: args, Data: data,
-		OnStart: func() { t.sending(id, args) },
+		Tracker: &t.catchUps, To: id, Request: args, Data: data,
+		OnStart: func() { t.onSendSnapshot(id, args) },
 	}
 	defer transfer.End()
 	return t.NetworkTransport.InstallSnapshot(id, to, args, resp, transfer)
 }
 
-// skipStored makes the first entry of a repeated request its previous entry, if the log has only the
-// former. raft looks for the previous entry in the log, so if the answer to the first entries after a
-// snapshot is lost, it would refuse them and get another snapshot. The leader could have sent the
-// changed request itself, and raft checks it like any other.
+// skipStored rewrites a repeated AppendEntries request that raft would refuse needlessly.
+//
+// Suppose that n2 installs a snapshot up to index 100 and stores the entries 101 to 110, but its answer is lost.
+// The leader repeats the request, with 100 as the previous entry. raft looks for entry 100 in n2's log, does not
+// find it, and refuses, so the leader would send another snapshot. skipStored makes 101 the previous entry
+// instead. That is safe: the leader could have sent this request itself, and raft checks it like any other.
 func skipStored(log raft.LogStore, lastIndex uint64, a *raft.AppendEntriesRequest) {
 	if len(a.Entries) == 0 || a.PrevLogEntry == 0 || a.PrevLogEntry >= lastIndex {
 		return
@@ -61,7 +63,7 @@ func (t *serialTransport) leadingTerm() uint64 {
 // retainingLog wraps the log of s, so that it keeps entries for followers that are catching up.
 func (r *Runtime) retainingLog(s *server, disk *storage) *catchup.Log {
 	return &catchup.Log{
-		LogStore: s.logs, Tracker: &s.trans.behind, Term: s.trans.leadingTerm,
+		LogStore: s.logs, Tracker: &s.trans.catchUps, Term: s.trans.leadingTerm,
 		Affordable: func() (uint64, error) {
 			r.measureSnapshot()
 			_, entries, err := measureLog(disk.log, retainedMax(r.logLimit()))
@@ -75,7 +77,7 @@ func (r *Runtime) logTransfer(to raft.ServerID, snapshot *raft.InstallSnapshotRe
 		"bytes", snapshot.Size, "index", snapshot.LastLogIndex)
 }
 
-// nameOf returns the node id of a server, or its instance until it has announced itself.
+// nameOf returns the node id of a server, or its instance if the server has not registered yet.
 func (r *Runtime) nameOf(instance string) placement.NodeID {
 	if node := r.NodeOf(instance); node != nil {
 		return node.ID
@@ -89,14 +91,14 @@ func (r *Runtime) CatchingUp() []rpc.CatchUp {
 	if s == nil {
 		return nil
 	}
-	all := s.trans.behind.Progress(s.trans.leadingTerm(), s.raft.CommitIndex())
+	all := s.trans.catchUps.Progress(s.trans.leadingTerm(), s.raft.CommitIndex())
 	for i := range all {
 		all[i].Node = r.nameOf(all[i].Instance)
 	}
 	return all
 }
 
-// hasUsefulTransfer reports whether a follower is on its way to catching up with this leader.
+// hasUsefulTransfer reports whether a follower is catching up from its first snapshot, and fast enough to succeed.
 func (r *Runtime) hasUsefulTransfer() bool {
 	return slices.ContainsFunc(r.CatchingUp(), func(c rpc.CatchUp) bool { return c.Snapshots == 1 && !c.TooSlow() })
 }
@@ -120,18 +122,18 @@ func (r *Runtime) Receiving() (progress rpc.CatchUp, ok bool) {
 
 // LearnReceived records how many bytes of its snapshot a follower has. It must not be called before Open.
 func (r *Runtime) LearnReceived(instance string, bytes int64) {
-	r.server.Load().trans.behind.Received(raft.ServerID(instance), bytes)
+	r.server.Load().trans.catchUps.Received(raft.ServerID(instance), bytes)
 }
 
-// PostponeSnapshots runs until ctx ends. It stops raft's periodic snapshots while a follower gets one whose
-// last entry is not in the log, as after a restore: raft can go on from such a snapshot only until it
-// writes another. [Runtime.BoundLog] still writes its own.
+// PostponeSnapshots suspends raft's periodic snapshots while a follower receives a snapshot whose last entry is
+// not in the leader's log, as after a restore. raft can send the entries that follow such a snapshot only until it
+// writes a newer one. [Runtime.BoundLog] still writes snapshots. PostponeSnapshots runs until ctx ends.
 func (r *Runtime) PostponeSnapshots(ctx context.Context) error {
 	usual := r.raftConfig(0).SnapshotThreshold
 	for beat.Wait(ctx, time.Second) {
 		s := r.server.Load()
 		threshold := usual
-		if slices.ContainsFunc(s.retaining.SnapshotsInUse(), r.lacksEntry) {
+		if slices.ContainsFunc(s.retainingLog.SnapshotsInUse(), r.lacksEntry) {
 			threshold = math.MaxUint64
 		}
 		if s.raft.ReloadableConfig().SnapshotThreshold == threshold {

@@ -16,7 +16,9 @@ import (
 func TestCommitNewsOfOneTerm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var sent []raft.AppendEntriesRequest
-		news := commitNews{send: func(_ raft.ServerID, _ raft.ServerAddress, a *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+		news := commitNotifier{send: func(
+			_ raft.ServerID, _ raft.ServerAddress, a *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
+		) error {
 			sent = append(sent, *a)
 			resp.Success = true
 			return nil
@@ -37,9 +39,11 @@ func TestCommitNewsOfOneTerm(t *testing.T) {
 // of the last one.
 func TestCommitNewsAreLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const commits, every = 1000, newsGap / 10
+		const commits, every = 1000, noticeGap / 10
 		var sent, told atomic.Uint64
-		news := commitNews{send: func(_ raft.ServerID, _ raft.ServerAddress, a *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+		news := commitNotifier{send: func(
+			_ raft.ServerID, _ raft.ServerAddress, a *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
+		) error {
 			sent.Add(1)
 			told.Store(a.LeaderCommitIndex)
 			resp.Success = true
@@ -50,12 +54,12 @@ func TestCommitNewsAreLimited(t *testing.T) {
 		for index := uint64(1); index <= commits; index++ {
 			time.Sleep(every)
 			news.committed(1, index)
-			if synctest.Wait(); index <= newsBurst && told.Load() != index {
+			if synctest.Wait(); index <= noticeBurst && told.Load() != index {
 				t.Errorf("commit %d was not told at once", index)
 			}
 		}
-		time.Sleep(2 * newsGap)
-		if limit := uint64(commits/10 + 2*newsBurst); sent.Load() > limit || told.Load() != commits {
+		time.Sleep(2 * noticeGap)
+		if limit := uint64(commits/10 + 2*noticeBurst); sent.Load() > limit || told.Load() != commits {
 			t.Errorf("%d requests told commit %d, want at most %d and commit %d", sent.Load(), told.Load(), limit, commits)
 		}
 	})

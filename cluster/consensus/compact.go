@@ -7,9 +7,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Compact writes a snapshot, and deletes all entries before it. Afterwards a restart of this
-// server, and a server that joins while it leads, get its present state instead of what its log
-// would yield.
+// Compact writes a snapshot, and deletes all entries before it. From then on the state is loaded from the snapshot
+// instead of being replayed from the log, both when this server restarts and when another joins while it leads.
 func (r *Runtime) Compact(ctx context.Context) error {
 	if err := r.await(ctx, func() raft.Future { return r.Raft().Snapshot() }); err != nil {
 		return fmt.Errorf("write a snapshot: %w", err)

@@ -1,6 +1,6 @@
-// Package consensus runs raft on one node: its log, snapshots, transport and heartbeat. The rest of
-// the node uses it through [Runtime.Propose], [Runtime.Read] and [Runtime.Restore]. It knows the
-// addresses of nodes in the state, but nothing about chains and where they belong.
+// Package consensus is a part of a Holdfast node: it runs raft, with its log, snapshots and transport. The rest of
+// the node uses it through [Runtime.Propose], [Runtime.Read] and [Runtime.Restore]. It knows the addresses of
+// nodes in the state, but nothing about chains and where they belong.
 //
 // # Terms
 //
@@ -11,9 +11,10 @@
 //
 // # Heartbeat
 //
-// raft cannot change its lease while it runs. To change the heartbeat of a follower, the
-// goroutine of [Runtime.Run] replaces the raft server over the same log and state. A leader
-// keeps its own (docs/internals/rules.md#s17). That goroutine also handles restores.
+// Where a duration is named "heartbeat", it is raft's heartbeat timeout, which is also the election timeout and
+// the leader's lease. raft cannot change that lease while it runs. So to change a follower's timeout, the
+// goroutine of [Runtime.Run] starts a new raft server over the same log and state. A leader keeps the timeout with
+// which it was elected (docs/internals/rules.md#s17). That goroutine also handles restores.
 //
 // # Undocumented behaviour of raft
 //
@@ -55,5 +56,5 @@
 // belongs to a cluster. The methods of a Runtime are safe for concurrent use, also before
 // Open and after Close.
 //
-// This package is a part of a node. To run a node in your program, use package agent.
+// To run a node in your program, use package agent.
 package consensus

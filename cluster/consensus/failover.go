@@ -14,27 +14,29 @@ import (
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
-// Times for replacing a leader early.
+// Timing of early elections.
 const (
-	standCheckEvery = 50 * time.Millisecond
-	deadCheckEvery  = 10 * time.Millisecond
-	deadAskShare    = 4 // a voter that answers within this part of the heartbeat is never left out
+	campaignCheckEvery = 50 * time.Millisecond
+	deadCheckEvery     = 10 * time.Millisecond
+	askWaitDivisor     = 4 // askSurvivors gives each voter at least the heartbeat timeout divided by this
 )
 
-// WatchLeader replaces a leader that has died or fallen silent, sooner than raft would. It returns when ctx ends.
+// WatchLeader starts an election when the leader has died or fallen silent, sooner than raft would. It returns
+// when ctx ends.
 //
-// When a process dies, its streams end and its port refuses connections. Neither is proof
-// on its own: a network may cut streams, and a busy host is slow to accept. So the other
-// voters must have lost their streams, too. A false alarm would cost one election.
+// When the leader's process dies, its streams end and its port refuses connections. Neither is proof on its own: a
+// network may cut streams, and a busy host is slow to accept. So a follower also asks the other voters whether
+// they have lost their streams from the leader. A false alarm would cost one election.
 //
-// A silent leader is replaced when a majority has heard nothing for a heartbeat timeout. raft allows an election
-// from then on, but each follower looks at a random time, and refuses its vote until it has looked.
+// A silent leader is replaced as soon as a majority has heard nothing for a heartbeat timeout. raft takes longer,
+// because each follower checks its timeout at a random moment. Suppose that leader n1 falls silent, and n2 notices
+// first. n3 refuses to vote for n2 until its own check, because it still believes that n1 leads.
 func (r *Runtime) WatchLeader(ctx context.Context) error {
 	var listening sync.WaitGroup
 	defer listening.Wait()
-	listening.Go(func() { r.listen(ctx) })
+	listening.Go(func() { r.watchSilence(ctx) })
 	for ctx.Err() == nil {
-		missed, s := r.misses.Next(), r.server.Load()
+		missed, s := r.leaderMissing.Next(), r.server.Load()
 		if leader := s.missedLeader(); leader != "" && r.isVoter() {
 			r.electEarly(ctx, s, leader)
 		}
@@ -60,14 +62,14 @@ func (s *server) disconnectedLeader() raft.ServerID {
 
 // missedLeader returns the leader of this follower if it is disconnected or overdue, or else "".
 func (s *server) missedLeader() raft.ServerID {
-	if _, leader := s.raft.LeaderWithID(); s.raft.State() == raft.Follower && s.overdue() {
+	if _, leader := s.raft.LeaderWithID(); s.raft.State() == raft.Follower && s.isLeaderOverdue() {
 		return leader
 	}
 	return s.disconnectedLeader()
 }
 
-// electEarly stands for election if the leader has left its port or is silent, and this voter is its successor. It
-// returns when the leader is back or replaced, or after a heartbeat timeout.
+// electEarly starts an election if the leader's process has ended or is silent, and this voter is the one to
+// succeed it. Otherwise it returns when the leader is back or replaced, or after a heartbeat timeout.
 func (r *Runtime) electEarly(ctx context.Context, s *server, leader raft.ServerID) {
 	began, term := time.Now(), s.raft.CurrentTerm()
 	missed := func() bool {
@@ -75,37 +77,41 @@ func (r *Runtime) electEarly(ctx context.Context, s *server, leader raft.ServerI
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.heartbeat)
 	defer cancel()
-	r.caller.Store(transport.NewCaller(r.cfg.Port)) // a voter must not be left out because a kept stream is dead
+	r.caller.Store(transport.NewCaller(r.cfg.Port)) // dial anew: a dead pooled stream would hide a live voter
 	for gone := false; missed() && ctx.Err() == nil; wait.Sleep(ctx, deadCheckEvery) {
 		if !gone && s.disconnectedLeader() == leader {
-			gone = r.cfg.Port.Gone(ctx, r.Target(string(leader))) // it may restart meanwhile
+			gone = r.cfg.Port.Gone(ctx, r.Target(string(leader))) // sticky: the leader may restart and reopen its port
 		}
-		if !gone && !s.overdue() {
+		if !gone && !s.isLeaderOverdue() {
 			continue
 		}
-		// The first question comes before the timeout. So the stream is open when the answer counts.
+		// The voters are first asked before the heartbeat timeout has passed, so that the streams to them are already
+		// open when their answers matter.
 		answers := r.askSurvivors(ctx, s, leader, gone)
-		if !r.succeeds(answers, term) || r.holdsBack(s, term+1) || !missed() {
+		if !r.isSuccessor(answers, term) || r.shouldDelayCampaign(s, term+1) || !missed() {
 			continue
 		}
 		switch {
-		case gone && allHaveLost(answers, leader):
+		case gone && allLostLeader(answers, leader):
 			r.log.Info("the leader's process has ended: starting an election early",
 				"leader", leader, "after", time.Since(began))
-		case r.mostHearNothing(answers) && r.hearsNothing(s):
-			r.log.Info("the leader is silent: starting an election", "leader", leader, "for", s.unheard())
+		case r.majorityHearsNothing(answers) && r.hearsNothing(s):
+			r.log.Info("the leader is silent: starting an election", "leader", leader, "for", s.leaderSilence())
 		default:
 			continue
 		}
-		r.stood.Store(term + 1)
+		r.earlyElectionTerm.Store(term + 1)
 		s.trans.startElection(ctx)
 		return
 	}
 }
 
-// askSurvivors returns the answers of the voters other than the leader, or none if that one says that it leads. It
-// is asked only if its port is closed, because a silent one would not answer. The others are waited for twice as long
-// as a majority has taken, however far away they are.
+// askSurvivors asks the voters for their election status, and returns the answers by instance, without the
+// leader's. If the leader answers that it still leads, the result is nil. The leader is asked only if its port was
+// found closed (gone), because a silent leader would not answer.
+//
+// Once a majority has answered, the remaining voters get at least as much time again. So the wait adapts to the
+// distance between the voters.
 func (r *Runtime) askSurvivors(
 	ctx context.Context, s *server, leader raft.ServerID, gone bool,
 ) map[string]rpc.HeartbeatAnswer {
@@ -118,7 +124,7 @@ func (r *Runtime) askSurvivors(
 	defer late.Stop()
 	answers, _ := r.askEach(ctx, voters, func(answered int) {
 		if took := time.Since(began); answered == majority {
-			late.Reset(max(took, s.heartbeat/deadAskShare-took))
+			late.Reset(max(took, s.heartbeat/askWaitDivisor-took))
 		}
 	})
 	if answers[string(leader)].Leads {
@@ -128,8 +134,8 @@ func (r *Runtime) askSurvivors(
 	return answers
 }
 
-// allHaveLost reports whether no voter that has answered has a stream from the leader.
-func allHaveLost(answers map[string]rpc.HeartbeatAnswer, leader raft.ServerID) bool {
+// allLostLeader reports whether no voter that has answered has a stream from the leader.
+func allLostLeader(answers map[string]rpc.HeartbeatAnswer, leader raft.ServerID) bool {
 	for _, a := range answers {
 		if a.Lost != string(leader) {
 			return false
@@ -138,8 +144,8 @@ func allHaveLost(answers map[string]rpc.HeartbeatAnswer, leader raft.ServerID) b
 	return true
 }
 
-// mostHearNothing reports whether a majority of the voters has heard nothing for a heartbeat timeout.
-func (r *Runtime) mostHearNothing(answers map[string]rpc.HeartbeatAnswer) bool {
+// majorityHearsNothing reports whether a majority of the voters has heard nothing for a heartbeat timeout.
+func (r *Runtime) majorityHearsNothing(answers map[string]rpc.HeartbeatAnswer) bool {
 	silent := 0
 	for _, a := range answers {
 		if a.Silence {
@@ -149,10 +155,14 @@ func (r *Runtime) mostHearNothing(answers map[string]rpc.HeartbeatAnswer) bool {
 	return silent > len(r.votingServers())/2
 }
 
-// succeeds reports whether a majority has answered, and this voter is the one to replace the leader of a term. The
-// logs of the voters no longer change, so all choose the same successor: the first with the longest log, for which
-// each will vote. One that has asked for votes in vain is passed over, because raft would ignore its new start.
-func (r *Runtime) succeeds(answers map[string]rpc.HeartbeatAnswer, term uint64) bool {
+// isSuccessor reports whether a majority has answered, and this voter is the one to replace the leader of the
+// given term.
+//
+// If n2 and n3 both started an election when n1 dies, they would split the vote. But without a leader their logs
+// no longer change, so each can work out the same successor: the first of the preferred voters with the longest
+// log, for which all will vote. A voter that is already a candidate is skipped, because raft would ignore a
+// request to start another election.
+func (r *Runtime) isSuccessor(answers map[string]rpc.HeartbeatAnswer, term uint64) bool {
 	var longest uint64
 	for _, a := range answers {
 		if a.Term > term {
@@ -173,22 +183,23 @@ func (r *Runtime) succeeds(answers map[string]rpc.HeartbeatAnswer, term uint64) 
 	return string(r.successors(complete)[0].ID) == r.Instance()
 }
 
-// standAgain is called when this node has lost its lead. If its heartbeat was shorter than the majority needs, it
-// switches, and stands for election once they answer: they would wait for their long timeouts, or elect a leader
-// with the same fault. It gives up as soon as another term has begun.
-func (r *Runtime) standAgain(ctx context.Context) {
+// campaignAgain is called when this node has lost leadership. If its heartbeat timeout was shorter than the
+// majority needs, the node switches to a longer one, and starts an election once a majority answers. Otherwise the
+// voters would wait out their own long timeouts, or elect another leader whose timeout is too short. campaignAgain
+// gives up as soon as another term has begun.
+func (r *Runtime) campaignAgain(ctx context.Context) {
 	led, term, agreed := r.Heartbeat(), r.View().Term, r.View().Heartbeat
 	if tuning.Step(agreed.Timeout) > led && r.SetHeartbeat(ctx, tuning.Step(agreed.Timeout), agreed.Reason) != nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, holdBackHeartbeats*r.Heartbeat())
+	ctx, cancel := context.WithTimeout(ctx, campaignDelayTimeouts*r.Heartbeat())
 	defer cancel()
 	unopposed := func() bool { return ctx.Err() == nil && r.Raft().CurrentTerm() == term && r.isVoter() }
-	for ; unopposed(); wait.Sleep(ctx, standCheckEvery) {
+	for ; unopposed(); wait.Sleep(ctx, campaignCheckEvery) {
 		asking, cancel := context.WithTimeout(ctx, led)
 		answers, missing := r.askVoters(asking)
 		cancel()
-		need := tuning.LongestOf(r.votes(answers, missing))
+		need := tuning.LongestOf(r.timeoutVotes(answers, missing))
 		longer := max(r.Heartbeat(), tuning.Step(need.Heartbeat))
 		if len(answers) <= missing || longer == led || !unopposed() {
 			continue
@@ -196,8 +207,8 @@ func (r *Runtime) standAgain(ctx context.Context) {
 		if longer != r.Heartbeat() && r.SetHeartbeat(ctx, longer, need.Why) != nil {
 			return
 		}
-		r.lostLead.Store(nil) // it says nothing about this node's link
-		if s := r.server.Load(); unopposed() && !r.holdsBack(s, term+1) {
+		r.lostLead.Store(nil) // do not delay the campaign: the timeout was at fault, not this node's link
+		if s := r.server.Load(); unopposed() && !r.shouldDelayCampaign(s, term+1) {
 			r.log.Info("lost the lead with too short a heartbeat: standing for election again", "heartbeat", longer)
 			s.trans.startElection(ctx)
 		}

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	transferTries = 3           // if any voter may take over: the chosen one may have just died
-	confirmWithin = time.Second // for a follower to confirm an entry; the heartbeat if that is longer
+	transferTries = 3           // attempts of TransferAmong; the chosen voter may have just died
+	confirmWithin = time.Second // minimum time that a follower gets to confirm an entry
 )
 
 var (
@@ -80,8 +80,8 @@ func (t *Term) tryTransfer(ctx context.Context, candidates []raft.Server) error 
 	return t.handOver(ctx, candidates, t.raft.LastIndex())
 }
 
-// handOver tells the first candidate that has the log up to index to start an election, and waits until
-// this node is deposed. It gives up after two heartbeats, because writes wait meanwhile.
+// handOver tells the first candidate that has the log up to index to start an election, and waits until this node
+// is deposed. It gives up after two heartbeat timeouts, because writes are paused meanwhile.
 //
 // raft's LeadershipTransfer has no such limit. If its target stops answering, it can refuse all
 // writes until the target is back, also in later terms.
@@ -97,7 +97,7 @@ func (t *Term) handOver(ctx context.Context, candidates []raft.Server, index uin
 		return errUnconfirmed
 	}
 	failed := make(chan error, 1)
-	go func() { // ends at the transport's timeout, or when that is closed
+	go func() { // ends when the request times out or the transport is closed
 		request := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
 		if err := server.trans.TimeoutNow(ready[0].ID, ready[0].Address, request, new(raft.TimeoutNowResponse)); err != nil {
 			failed <- err
@@ -116,7 +116,7 @@ func (t *Term) handOver(ctx context.Context, candidates []raft.Server, index uin
 	return nil
 }
 
-// Deposed reports whether raft no longer leads in this term.
+// Deposed reports whether this node is no longer the leader of this term.
 func (t *Term) Deposed() bool {
 	return t.raft.State() != raft.Leader || t.raft.CurrentTerm() != t.Number
 }
@@ -126,7 +126,7 @@ func (t *Term) otherVoters() []raft.Server {
 	return slices.DeleteFunc(t.runtime.votingServers(), func(s raft.Server) bool { return string(s.ID) == t.runtime.Instance() })
 }
 
-// checkAnswers commits an entry, and fails unless count of the servers confirm it soon.
+// checkAnswers commits an empty entry, and fails unless at least count of the given servers soon confirm it.
 func (t *Term) checkAnswers(ctx context.Context, servers []raft.Server, count int) error {
 	if _, err := t.Propose(ctx, Fence{}); err != nil {
 		return err
@@ -155,8 +155,8 @@ func (t *Term) CheckRemoval(ctx context.Context, id raft.ServerID) error {
 	return err
 }
 
-// Transfer transfers leadership to another voter, or to any that is up to date if to is
-// "". The log names by as the requester.
+// Transfer transfers leadership to the given voter. With an empty node id, it chooses any voter that is up to
+// date. The parameter by names the requester, for the log message.
 func (r *Runtime) Transfer(ctx context.Context, to placement.NodeID, by string) error {
 	term := r.Term()
 	if term == nil {

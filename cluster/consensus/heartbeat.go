@@ -19,25 +19,26 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// Times of heartbeat changes.
+// Timing of changes to the heartbeat timeout.
 const (
-	tuneEvery = 2 * time.Second // between two checks by the leader
-	// leaseCheckEvery limits how often the leader looks for another lease_ttl while the state changes.
+	tuneEvery = 2 * time.Second // how often the leader checks whether the timeout should change
+	// leaseCheckEvery limits how often the leader checks whether lease_ttl has changed.
 	leaseCheckEvery = 100 * time.Millisecond
-	changeTimeout   = 15 * time.Second // for a server to change its heartbeat and hear from a leader again
-	// A voter that has had no leader for both this time and this many heartbeats checks
-	// whether its heartbeat is too short for an election to succeed.
+	changeTimeout   = 15 * time.Second // for a server to restart raft and hear from a leader again
+	// A voter suspects that its heartbeat timeout is too short for an election once it has had no leader for
+	// leaderlessMin, and for leaderlessHeartbeats timeouts.
 	leaderlessMin        = 3 * time.Second
 	leaderlessHeartbeats = 10
-	// A standby starts no election, so it needs few heartbeats. It switches to the longest
-	// heartbeat after standbyAfter. The leader sends it fewer only after standbyRounds of
-	// tuneEvery since its last absence, when the standby has switched, or as soon as it reports that.
+	// A standby starts no election, so it needs few heartbeats. It switches to the longest heartbeat timeout after
+	// standbyAfter. The leader must not send fewer heartbeats before that. So it waits until the standby reports the
+	// switch, or for standbyRounds times tuneEvery since the standby was last unreachable.
 	standbyAfter  = 10 * time.Second
 	standbyRounds = 10
 )
 
-// TuneHeartbeat keeps the other voters on the heartbeat that the fastest majority needs, until ctx
-// ends (docs/internals/rules.md#s17). The leader keeps its own, because a change would end its term.
+// TuneHeartbeat sets the other voters' heartbeat timeout to what the fastest majority needs, until ctx ends
+// (docs/internals/rules.md#s17). The leader keeps its own timeout, because a change restarts raft and would end
+// its term.
 func (t *Term) TuneHeartbeat(ctx context.Context) {
 	var rule tuning.Rule
 	r := t.runtime
@@ -51,21 +52,22 @@ func (t *Term) TuneHeartbeat(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		votes := append(r.votes(answers, missing), t.tripVotes()...)
-		// A leader whose heartbeat is too short may not last, so raise it at once. Anything
-		// else can wait until the voters are known.
+		votes := append(r.timeoutVotes(answers, missing), t.roundTripVotes()...)
+		// The first iteration only raises the timeout, because a leader whose timeout is too short may soon be deposed.
+		// Any other change can wait until the voters are known.
 		early := first
 		first = false
 		if early && tuning.LongestOf(votes).Heartbeat <= r.Heartbeat() {
 			continue
 		}
-		t.spareStandbys()
+		t.reduceStandbyHeartbeats()
 		agreed := r.View().Heartbeat
-		// One voter that is down must not keep leases long.
+		// A missing answer normally keeps the timeout from falling. But if the timeout is so long that it prolongs
+		// leases, the answers of a majority are enough: one voter that is down must not keep leases long.
 		unsure := missing >= len(answers) || missing > 0 && agreed.Timeout <= tuning.Harmless
-		unsure = unsure || r.hasUsefulTransfer() // it would start over under the next leader
+		unsure = unsure || r.hasUsefulTransfer() // an election would restart the transfer of the snapshot
 		rule.Patience = time.Duration(r.patience.Load())
-		next, why := rule.Next(t.stamp(), agreed.Timeout, r.Heartbeat(), agreed.Since, votes, unsure)
+		next, why := rule.Next(t.clusterTime(), agreed.Timeout, r.Heartbeat(), agreed.Since, votes, unsure)
 		if next != agreed.Timeout {
 			r.log.Info("changing the heartbeat of all voters", "heartbeat", next, "was", agreed.Timeout, "why", why)
 			proposing, cancel := context.WithTimeout(ctx, proposeTimeout)
@@ -78,7 +80,7 @@ func (t *Term) TuneHeartbeat(ctx context.Context) {
 				if ctx.Err() == nil {
 					r.log.Warn("a proposal of the leader failed", "what", "heartbeat", "operations", 1, "error", err)
 				}
-				continue // retried in the next round
+				continue // retried after tuneEvery
 			}
 			agreed = r.View().Heartbeat
 		}
@@ -89,7 +91,7 @@ func (t *Term) TuneHeartbeat(ctx context.Context) {
 	}
 }
 
-// awaitTuning waits until the next check is due, or lease_ttl is no longer lease.
+// awaitTuning waits for tuneEvery, or until lease_ttl differs from the given value.
 func (r *Runtime) awaitTuning(ctx context.Context, lease time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, tuneEvery)
 	defer cancel()
@@ -102,34 +104,34 @@ func (r *Runtime) awaitTuning(ctx context.Context, lease time.Duration) {
 	}
 }
 
-// spareStandbys makes the leader send fewer heartbeats to servers that do not vote. With
-// an older build, they would lose their leader between two heartbeats.
-func (t *Term) spareStandbys() {
+// reduceStandbyHeartbeats makes the leader send fewer heartbeats to servers that do not vote. It needs a feature
+// level, because a standby with an older build would time out between two heartbeats.
+func (t *Term) reduceStandbyHeartbeats() {
 	if t.runtime.View().FeatureLevel < feature.Standbys {
 		return
 	}
 	trips := &t.runtime.server.Load().trans.trips
 	for _, s := range t.Servers() {
-		trips.countRound(s.ID, s.Suffrage == raft.Voter)
+		trips.recordSuffrage(s.ID, s.Suffrage == raft.Voter)
 	}
 }
 
-// prepareVoter switches a standby to the heartbeat of the voters before it becomes one.
+// prepareVoter switches a standby to the voters' heartbeat timeout, before the standby is promoted.
 func (t *Term) prepareVoter(ctx context.Context, s raft.Server) error {
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
-	t.runtime.server.Load().trans.trips.countRound(s.ID, true)
+	t.runtime.server.Load().trans.trips.recordSuffrage(s.ID, true)
 	heartbeat := cmp.Or(t.runtime.View().Heartbeat.Timeout, t.runtime.Heartbeat())
 	_, err := t.runtime.askVoter(ctx, s, rpc.HeartbeatRequest{Heartbeat: heartbeat, Why: "it is about to vote"})
 	return err
 }
 
-// spreadHeartbeat updates the voters that run with another heartbeat, one at a time, the fastest
-// first. Voters that did not answer are updated once they do.
+// spreadHeartbeat switches the other voters to the given heartbeat timeout, one at a time, the fastest first.
+// Voters that did not answer are left for a later call.
 func (t *Term) spreadHeartbeat(ctx context.Context, to placement.Heartbeat, answers map[string]rpc.HeartbeatAnswer) {
 	others := slices.DeleteFunc(t.otherVoters(), func(s raft.Server) bool {
 		answer, ok := answers[string(s.ID)]
-		return !ok || answer.Running == to.Timeout || answer.Receiving // a change would end the transfer
+		return !ok || answer.Running == to.Timeout || answer.Receiving // restarting raft would abort a snapshot
 	})
 	slices.SortStableFunc(others, func(a, b raft.Server) int {
 		return cmp.Compare(answers[string(a.ID)].Heartbeat, answers[string(b.ID)].Heartbeat)
@@ -139,7 +141,7 @@ func (t *Term) spreadHeartbeat(ctx context.Context, to placement.Heartbeat, answ
 	}
 }
 
-// changeVoter makes a voter change its heartbeat, and waits until it has heard from this leader again.
+// changeVoter makes a voter change its heartbeat timeout, and waits until the voter has heard from a leader again.
 func (t *Term) changeVoter(ctx context.Context, s raft.Server, to placement.Heartbeat) {
 	r := t.runtime
 	asking, cancel := context.WithTimeout(ctx, changeTimeout)
@@ -153,17 +155,20 @@ func (t *Term) changeVoter(ctx context.Context, s raft.Server, to placement.Hear
 	}
 }
 
-// WatchElections runs until ctx ends. It helps voters that cannot elect or keep a leader because
-// their heartbeat is too short for their disks, as when a fast voter dies and a slow one is needed.
-// Nothing can be committed without a leader, so each voter asks the others and switches to the
-// heartbeat that the fastest majority needs; if that does not help, to a longer one. The leader does
-// not update standbys, so a standby adopts the committed heartbeat by itself: with a
-// shorter one, it would lose its leader between two heartbeats.
+// WatchElections adjusts this node's heartbeat timeout when no leader does so. It runs until ctx ends.
+//
+// Suppose that n1 and n2 have fast disks and n3 a slow one, so the timeout is short. If n1 dies, n2 needs the vote
+// of n3, which cannot write it before the election times out. Without a leader, no longer timeout can be committed
+// either. So each voter asks the others, and switches to the timeout that the fastest majority needs. If that does
+// not help, it tries a longer one.
+//
+// The leader does not update standbys, so a standby also adopts the committed timeout here. With a shorter one, it
+// would time out between two heartbeats.
 func (r *Runtime) WatchElections(ctx context.Context) error {
 	r.findVoterNames(ctx)
 	var patience tuning.Patience
 	since := r.cfg.Elapsed()
-	began, standby, last := since, since, r.Heartbeat() // since when it has not voted, with that heartbeat
+	began, standby, last := since, since, r.Heartbeat() // standby: when this node last was a voter, or changed its timeout
 	for beat.Wait(ctx, time.Second) {
 		now, votes, running := r.cfg.Elapsed(), r.isVoter(), r.Heartbeat()
 		r.patience.Store(int64(patience.Observe(now-began, r.View().Heartbeat.Timeout)))
@@ -199,11 +204,11 @@ func (r *Runtime) WatchElections(ctx context.Context) error {
 	return nil
 }
 
-// standbyHeartbeat returns the heartbeat that a standby should run with. age is how long
-// it has been a standby.
+// standbyHeartbeat returns the heartbeat timeout that a standby should use. age is how long this node has been a
+// standby with its current timeout.
 func (r *Runtime) standbyHeartbeat(age time.Duration) (heartbeat time.Duration, why string) {
 	running, agreed := r.Heartbeat(), r.View().Heartbeat
-	_, receiving := r.Receiving() // a change would end the transfer
+	_, receiving := r.Receiving() // restarting raft would abort the transfer of a snapshot
 	switch {
 	case agreed.Timeout == 0 || running == tuning.Longest || receiving:
 		return running, ""
@@ -213,17 +218,17 @@ func (r *Runtime) standbyHeartbeat(age time.Duration) (heartbeat time.Duration, 
 	return tuning.Step(agreed.Timeout), agreed.Reason
 }
 
-// longerHeartbeat returns a heartbeat with which the voters may elect a leader, or the running one
-// if no majority answers, or if only this node is without one. stuck says that the running one has
-// had its chance.
+// longerHeartbeat returns a heartbeat timeout with which the voters may elect a leader. It returns the running
+// timeout if no majority answers, or if some voter leads. stuck means that elections with the running timeout have
+// failed for a while; the timeout then rises even if no voter's measurements ask for that.
 func (r *Runtime) longerHeartbeat(ctx context.Context, running time.Duration, stuck bool) time.Duration {
 	answers, missing := r.askVoters(ctx)
 	led := slices.ContainsFunc(slices.Collect(maps.Values(answers)), func(a rpc.HeartbeatAnswer) bool { return a.Leads })
 	if len(answers) <= missing || led {
 		return running
 	}
-	// raft must be able to run with it, whatever the answers say
-	longest := max(running, tuning.Step(tuning.LongestOf(r.votes(answers, missing)).Heartbeat))
+	// Step rounds to a timeout that raft accepts, whatever the voters have answered.
+	longest := max(running, tuning.Step(tuning.LongestOf(r.timeoutVotes(answers, missing)).Heartbeat))
 	if !stuck {
 		return longest
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// LateVoters returns the voters that the state lists as alive, but that do not soon answer and confirm all
-// that is committed now. It writes nothing. It returns nil if this node does not lead.
+// LateVoters returns the voters that the state lists as alive, but that fail to answer promptly or lack committed
+// entries. It writes nothing to the log. It returns nil if this node does not lead.
 func (r *Runtime) LateVoters(ctx context.Context) []placement.NodeID {
 	t := r.Term()
 	if t == nil {
@@ -30,7 +30,7 @@ func (r *Runtime) LateVoters(ctx context.Context) []placement.NodeID {
 			continue
 		}
 		asking.Go(func() {
-			_, err := t.verifier.term(ctx, voter) // in an idle log, even a voter that has just died matches
+			_, err := t.verifier.term(ctx, voter) // call the voter: in an idle cluster, even a dead one has all entries
 			if err != nil || len(server.trans.commits.awaitMatch(ctx, []raft.Server{voter}, 1, committed)) == 0 {
 				late[i] = n.ID
 			}

@@ -271,7 +271,7 @@ func (c tracedStream) Close() error {
 	return c.Conn.Close()
 }
 
-// The transport must use its streams as raftStreams and pacedStream expect.
+// The transport must use its streams as raftStreams and dialedStream expect.
 func TestRaftStreams(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		host := simnet.New(1).Host("a", "10.0.0.1")

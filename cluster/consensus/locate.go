@@ -12,20 +12,20 @@ import (
 // locateTimeout is how long an instance has to answer at an address that may be out of date.
 const locateTimeout = time.Second
 
-// locator finds instances that have moved. The other sources of addresses are late: state and
-// raft configuration change only with a quorum, which may need the new addresses, and gossip
-// accepts a new address only after it has declared the old one dead.
+// locator finds instances whose address has changed. The other sources of addresses learn of that too late: the
+// state and the raft configuration change only with a quorum, which may need the new addresses, and gossip accepts
+// a new address only after it has declared the old one dead.
 //
 // An instance keeps its address as long as it answers there, so that a process on a copy of its
 // data directory cannot attract its streams.
 type locator struct {
-	wake chan struct{} // size 1: due is not empty
+	wake chan struct{} // size 1: there are instances to find
 
-	mu        sync.Mutex
-	claimed   map[string]claim  // by instance: its last handshake
-	found     map[string]string // by instance: where it answered the last search
-	due       map[string]bool   // instances to search for
-	searching map[string]bool
+	mu              sync.Mutex
+	claimed         map[string]claim  // what each instance advertised in its last handshake
+	found           map[string]string // the address at which the last search found each instance
+	instancesToFind map[string]bool   // instances to search for
+	searching       map[string]bool
 }
 
 // claim is what a handshake says about an instance.
@@ -34,21 +34,22 @@ type claim struct{ address, process string }
 func newLocator() *locator {
 	return &locator{
 		wake:    make(chan struct{}, 1),
-		claimed: map[string]claim{}, found: map[string]string{}, due: map[string]bool{}, searching: map[string]bool{},
+		claimed: map[string]claim{}, found: map[string]string{},
+		instancesToFind: map[string]bool{}, searching: map[string]bool{},
 	}
 }
 
-// request makes a search due. The caller must hold l.mu.
+// request queues a search for an instance. The caller must hold l.mu.
 func (l *locator) request(instance string) {
-	l.due[instance] = true
+	l.instancesToFind[instance] = true
 	select {
 	case l.wake <- struct{}{}:
 	default:
 	}
 }
 
-// correct overrides the addresses in a new book with those that searches have found. It forgets
-// what the other sources have caught up with, and instances that they no longer list.
+// correct overrides the addresses in a new book with those that searches have found. It forgets a found address
+// once all other sources agree with it, or no longer list the instance.
 func (l *locator) correct(b *addressBook) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -83,7 +84,7 @@ func (r *Runtime) Heard(peer transport.Identity, address string) {
 	}
 }
 
-// Missed records that a dial has not reached its target.
+// Missed records that a dial has failed. If another address is known for the instance, a search begins.
 func (r *Runtime) Missed(to transport.Target) {
 	if len(r.candidates(to.Instance)) < 2 {
 		return
@@ -91,7 +92,7 @@ func (r *Runtime) Missed(to transport.Target) {
 	l := r.locator
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.searching[to.Instance] { // otherwise each search would cause the next
+	if !l.searching[to.Instance] { // a search's own failed dials must not queue another search
 		l.request(to.Instance)
 	}
 }
@@ -122,9 +123,9 @@ func (r *Runtime) Locate(ctx context.Context) error {
 			return nil
 		}
 		l.mu.Lock()
-		for instance := range l.due {
+		for instance := range l.instancesToFind {
 			if !l.searching[instance] {
-				delete(l.due, instance)
+				delete(l.instancesToFind, instance)
 				l.searching[instance] = true
 				searches.Go(func() { r.locate(ctx, instance) })
 			}
@@ -150,7 +151,7 @@ func (r *Runtime) locate(ctx context.Context, instance string) {
 	if address != "" {
 		l.found[instance] = address
 	}
-	if l.due[instance] {
+	if l.instancesToFind[instance] {
 		l.request(instance)
 	}
 	l.mu.Unlock()

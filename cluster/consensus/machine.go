@@ -20,10 +20,10 @@ import (
 type machine struct {
 	fsm          *fsm.Machine
 	applySeconds metrics.Observer                      // seconds per entry
-	observe      func(index, term uint64, data []byte) // may be nil
-	sync         func()                                // writes the history; may be nil
+	onApply      func(index, term uint64, data []byte) // Config.OnApply; may be nil
+	sync         func()                                // Config.SyncEntries; may be nil
 	failed       chan struct{}
-	grown        growth
+	growth       logGrowth
 	restores     atomic.Uint64 // how often a snapshot has replaced the state
 
 	mu  sync.Mutex
@@ -31,7 +31,10 @@ type machine struct {
 }
 
 func newMachine(applySeconds metrics.Observer, observe func(index, term uint64, data []byte)) *machine {
-	return &machine{fsm: fsm.New(), applySeconds: applySeconds, observe: observe, failed: make(chan struct{}), grown: growth{due: make(chan struct{}, 1)}}
+	return &machine{
+		fsm: fsm.New(), applySeconds: applySeconds, onApply: observe,
+		failed: make(chan struct{}), growth: logGrowth{due: make(chan struct{}, 1)},
+	}
 }
 
 // Apply applies one entry and returns its []fsm.Result, or the error that ends the node.
@@ -44,9 +47,9 @@ func (m *machine) Apply(entry *raft.Log) any {
 	if entry.Index <= m.fsm.View().Index {
 		return nil
 	}
-	m.grown.add(entry)
-	if m.observe != nil {
-		m.observe(entry.Index, entry.Term, entry.Data)
+	m.growth.add(entry)
+	if m.onApply != nil {
+		m.onApply(entry.Index, entry.Term, entry.Data)
 	}
 	started := time.Now()
 	results, err := m.fsm.Apply(entry.Index, entry.Term, entry.Data)
@@ -57,7 +60,7 @@ func (m *machine) Apply(entry *raft.Log) any {
 	return results
 }
 
-// Snapshot captures the current view, which costs nothing.
+// Snapshot captures the current view. Views are immutable, so nothing is copied.
 func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
 	if err := m.failure(); err != nil {
 		return nil, err
@@ -100,15 +103,15 @@ func (m *machine) failure() error {
 type snapshot struct {
 	view     *fsm.View
 	sync     func()
-	replaced func() bool // reports whether a snapshot has been installed since
+	replaced func() bool // reports whether Restore was called after the view was captured
 }
 
-// errReplaced ends a snapshot that has waited while a newer one was installed. raft would take it for the
-// newest, and the leader would have to send its own again.
+// errReplaced cancels a local snapshot if a newer one from the leader was installed meanwhile. Otherwise raft
+// would treat the older snapshot as its latest, and the leader would have to send the newer one again.
 var errReplaced = errors.New("not needed: a newer snapshot has been installed")
 
-// Persist writes the view to the sink. Raft does not apply earlier entries again, so their
-// history is written first.
+// Persist writes the view to the sink. It first makes the history of changes durable, because raft will not replay
+// the entries that the snapshot covers.
 func (s snapshot) Persist(sink raft.SnapshotSink) error {
 	if s.sync != nil {
 		s.sync()

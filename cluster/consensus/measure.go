@@ -17,13 +17,13 @@ import (
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
-// Times and counts of measurements.
+// Settings for measuring this node's disk and timers.
 const (
 	lagEvery     = 200 * time.Millisecond
-	firstSamples = 5 // writes and timers that measure an unknown machine
+	firstSamples = 5 // number of writes and timers that firstHeartbeat measures
 	firstTimer   = 2 * time.Millisecond
 	askTimeout   = time.Second
-	// standbyLagEvery replaces lagEvery on a server without a vote, on whose timers no election depends.
+	// standbyLagEvery replaces lagEvery on a standby, because no election depends on a standby's timers.
 	standbyLagEvery = time.Second
 )
 
@@ -57,9 +57,8 @@ func (r *Runtime) timerDelay(ctx context.Context, timer time.Duration) time.Dura
 	return max(r.cfg.Elapsed()-began-timer, 0)
 }
 
-// firstHeartbeat returns the heartbeat to start with: the last one that this node used,
-// or, in a new data directory, one that suits its disk and processor after a short
-// measurement.
+// firstHeartbeat returns the heartbeat timeout to start raft with: the last one that this node used, or else the
+// configured one. Without either, it briefly measures the disk and the timers.
 func (r *Runtime) firstHeartbeat(dir *datadir.Dir) (time.Duration, error) {
 	kept, err := dir.Heartbeat()
 	if known := cmp.Or(kept, r.cfg.Heartbeat.Heartbeat); err != nil || known > 0 {
@@ -82,7 +81,8 @@ func (r *Runtime) firstHeartbeat(dir *datadir.Dir) (time.Duration, error) {
 	return report.Heartbeat, nil
 }
 
-// minHeartbeat returns the heartbeat that this node asks for.
+// minHeartbeat returns the shortest heartbeat timeout that this node needs. Only the measurements of the last few
+// seconds can raise the timeout; older ones merely keep it from falling.
 func (r *Runtime) minHeartbeat() tuning.Report {
 	if r.cfg.Heartbeat.Heartbeat > 0 {
 		return r.cfg.Heartbeat
@@ -100,8 +100,9 @@ func (r *Runtime) minHeartbeat() tuning.Report {
 	return keep.AtLeast(r.View().Config.LeaseTTL)
 }
 
-// votes returns the answers that count: those of the fastest majority, and the fixed ones.
-func (r *Runtime) votes(answers map[string]rpc.HeartbeatAnswer, missing int) []tuning.Vote {
+// timeoutVotes returns the requests for a heartbeat timeout that must be satisfied: those of the fastest majority,
+// and those of voters that are configured with a fixed timeout.
+func (r *Runtime) timeoutVotes(answers map[string]rpc.HeartbeatAnswer, missing int) []tuning.Vote {
 	var all, fixed []tuning.Vote
 	for _, s := range r.Servers() {
 		if answer, ok := answers[s.Instance]; ok {
@@ -114,8 +115,8 @@ func (r *Runtime) votes(answers map[string]rpc.HeartbeatAnswer, missing int) []t
 	return append(fixed, tuning.Majority(all, len(answers)+missing)...)
 }
 
-// tripVotes returns what this node needs as the leader to reach a majority in time.
-func (t *Term) tripVotes() []tuning.Vote {
+// roundTripVotes returns the heartbeat timeouts that this leader needs for its round trips to the nearest majority.
+func (t *Term) roundTripVotes() []tuning.Vote {
 	r := t.runtime
 	if r.cfg.Heartbeat.Heartbeat > 0 {
 		return nil
@@ -123,20 +124,21 @@ func (t *Term) tripVotes() []tuning.Vote {
 	var trips []tuning.Vote
 	for _, s := range r.Servers() {
 		if s.Voter {
-			m := tuning.Measurements{Trip: r.server.Load().trans.trips.to(raft.ServerID(s.Instance)), Peer: string(s.Node)}
+			m := tuning.Measurements{Trip: r.server.Load().trans.trips.estimate(raft.ServerID(s.Instance)), Peer: string(s.Node)}
 			trips = append(trips, tuning.Vote{Node: r.cfg.Node, Report: m.Report()})
 		}
 	}
 	return tuning.Majority(trips, len(trips))
 }
 
-// AnswerHeartbeat answers the leader, or a voter that has lost its leader. If the request
-// sets a heartbeat, it returns once raft runs with it and has heard from a leader.
+// AnswerHeartbeat tells another node which heartbeat timeout this node needs, and what it knows of the leader. The
+// caller is the leader, or a voter that has lost its leader. If the request sets a new timeout, AnswerHeartbeat
+// returns once raft has restarted with it and has heard from a leader.
 func (r *Runtime) AnswerHeartbeat(ctx context.Context, _ transport.Identity, asked rpc.HeartbeatRequest) (rpc.HeartbeatAnswer, error) {
 	if r.server.Load() == nil {
 		return rpc.HeartbeatAnswer{}, ErrStopped
 	}
-	if asked.Heartbeat != 0 && r.stopping.Load() && !r.isVoter() { // a leader prepares it for a vote
+	if asked.Heartbeat != 0 && r.stopping.Load() && !r.isVoter() { // refuse a promotion; see RefuseVote
 		return rpc.HeartbeatAnswer{}, ErrStopped
 	}
 	if h := asked.Heartbeat; h != 0 && h != r.Heartbeat() {
@@ -161,7 +163,8 @@ func (r *Runtime) AnswerHeartbeat(ctx context.Context, _ transport.Identity, ask
 		Leads: r.IsLeader(), Receiving: receiving,
 		Lost: string(s.disconnectedLeader()), LastIndex: s.raft.LastIndex(),
 		Silence: r.hearsNothing(s), Candidate: s.raft.State() == raft.Candidate,
-		Term: max(s.raft.CurrentTerm(), r.stood.Load()), // read last: a candidate of that term has stood before
+		// Term is read after Candidate, so that a candidate in an early election always reports its new term.
+		Term: max(s.raft.CurrentTerm(), r.earlyElectionTerm.Load()),
 	}, nil
 }
 
@@ -174,7 +177,8 @@ func (r *Runtime) askVoters(ctx context.Context) (answers map[string]rpc.Heartbe
 	return r.askEach(ctx, r.votingServers(), func(int) {})
 }
 
-// askEach is askVoters for some of them. It calls progress with the number of answers whenever that rises.
+// askEach is like askVoters, but asks only the given voters. After each answer, it calls progress with the number
+// of answers so far.
 func (r *Runtime) askEach(
 	ctx context.Context, voters []raft.Server, progress func(answered int),
 ) (answers map[string]rpc.HeartbeatAnswer, missing int) {
@@ -187,7 +191,7 @@ func (r *Runtime) askEach(
 	defer cancel()
 	replies := make(chan reply)
 	for _, s := range voters {
-		go func() { // ends with asking; its result is received below
+		go func() { // ends within askTimeout; the loop below receives every reply
 			a, err := r.askVoter(asking, s, rpc.HeartbeatRequest{})
 			replies <- reply{string(s.ID), a, err}
 		}()

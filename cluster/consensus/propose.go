@@ -15,13 +15,16 @@ import (
 
 // Limits of the proposer.
 const (
-	proposalsMax   = 4096 // calls that wait in the queue
+	proposalsMax   = 4096 // capacity of the queue of proposals
 	entryOverhead  = 128  // bytes of an entry in addition to its operations
 	enqueueTimeout = 2 * time.Second
 )
 
 // Fence makes a batch valid only for one term and one configuration (docs/internals/rules.md#s11).
 // Batches with the zero Fence are unconditional and may share an entry.
+//
+// Suppose that n1 makes a plan, loses leadership, and wins it back after n2 has changed the configuration. Without
+// a fence, n1 could still commit its outdated plan. With one, the state machine refuses the plan.
 type Fence struct {
 	Term     uint64
 	ConfigAt placement.Generation
@@ -31,7 +34,7 @@ type proposal struct {
 	ops   []fsm.Encoded
 	bytes int
 	fence Fence
-	done  chan outcome // size 1
+	done  chan outcome // size 1: receives the outcome
 }
 
 type outcome struct {
@@ -42,73 +45,73 @@ type outcome struct {
 // proposer combines the operations of concurrent callers into log entries during one
 // term. One entry is in flight at a time; the operations that arrive meanwhile share the next.
 type proposer struct {
-	apply     func(data []byte, timeout time.Duration) raft.ApplyFuture
-	stamp     func() placement.Time
-	wall      func() time.Time
-	level     func() int
-	notLeader func() error // returned to callers once the term has ended
-	count     func(ops int)
-	committed func() // called after an entry has been applied here
-	queue     chan *proposal
-	pauses    chan chan struct{} // each is closed to resume
-	closed    chan struct{}      // closed when the queue is no longer read
+	apply       func(data []byte, timeout time.Duration) raft.ApplyFuture
+	clusterTime func() placement.Time
+	wall        func() time.Time
+	level       func() int
+	notLeader   func() error // returned to callers once the term has ended
+	countEntry  func(ops int)
+	onCommit    func() // called after an entry has been applied here
+	queue       chan *proposal
+	pauses      chan chan struct{} // requests to pause; run waits until the received channel is closed
+	closed      chan struct{}      // closed when the queue is no longer read
 }
 
 func newProposer(r *Runtime, apply func([]byte, time.Duration) raft.ApplyFuture, stamp func() placement.Time) *proposer {
 	return &proposer{
-		apply:     apply,
-		stamp:     stamp,
-		wall:      r.cfg.Wall,
-		level:     func() int { return r.View().FeatureLevel },
-		notLeader: r.NotLeader,
-		count: func(ops int) {
+		apply:       apply,
+		clusterTime: stamp,
+		wall:        r.cfg.Wall,
+		level:       func() int { return r.View().FeatureLevel },
+		notLeader:   r.NotLeader,
+		countEntry: func(ops int) {
 			r.cfg.Metrics.Entries.Add(1)
 			r.cfg.Metrics.Operations.Add(float64(ops))
 		},
-		committed: func() {},
-		queue:     make(chan *proposal, proposalsMax),
-		pauses:    make(chan chan struct{}),
-		closed:    make(chan struct{}),
+		onCommit: func() {},
+		queue:    make(chan *proposal, proposalsMax),
+		pauses:   make(chan chan struct{}),
+		closed:   make(chan struct{}),
 	}
 }
 
-// propose appends operations to the log and returns their results in order. An error
-// means that all were refused, that nothing was applied (*rpc.NotLeaderError), or wraps
-// ErrOutcomeUnknown.
+// propose queues operations for the log, and waits for their results. See [Term.Propose] for the errors.
 func (p *proposer) propose(ctx context.Context, f Fence, ops ...fsm.Op) ([]fsm.Result, error) {
-	one := &proposal{ops: make([]fsm.Encoded, len(ops)), fence: f, done: make(chan outcome, 1)}
+	request := &proposal{ops: make([]fsm.Encoded, len(ops)), fence: f, done: make(chan outcome, 1)}
 	for i := range ops {
 		var err error
-		if one.ops[i], err = ops[i].Encode(); err != nil {
+		if request.ops[i], err = ops[i].Encode(); err != nil {
 			return nil, &rpc.RefusedError{Code: placement.Invalid, Detail: err.Error()}
 		}
-		one.bytes += one.ops[i].Size()
+		request.bytes += request.ops[i].Size()
 	}
-	if len(ops) > fsm.BatchOpsMax || one.bytes > fsm.BatchBytesMax-entryOverhead {
-		return nil, &rpc.RefusedError{Code: placement.Invalid, Detail: fmt.Sprintf("%d operations with %d bytes in one write: at most %d and %d are allowed", len(ops), one.bytes, fsm.BatchOpsMax, fsm.BatchBytesMax-entryOverhead)}
+	if len(ops) > fsm.BatchOpsMax || request.bytes > fsm.BatchBytesMax-entryOverhead {
+		return nil, &rpc.RefusedError{Code: placement.Invalid, Detail: fmt.Sprintf(
+			"%d operations with %d bytes in one write: at most %d and %d are allowed",
+			len(ops), request.bytes, fsm.BatchOpsMax, fsm.BatchBytesMax-entryOverhead)}
 	}
 	select {
-	case p.queue <- one:
+	case p.queue <- request:
 	case <-p.closed:
 		return nil, p.notLeader()
 	case <-ctx.Done():
 		return nil, fmt.Errorf("not proposed: %w", ctx.Err())
 	}
 	select {
-	case o := <-one.done:
+	case o := <-request.done:
 		return o.results, o.err
 	case <-p.closed:
-		return p.finalOutcome(one)
+		return p.finalOutcome(request)
 	case <-ctx.Done():
 		return nil, fmt.Errorf("%w: %w", ErrOutcomeUnknown, ctx.Err())
 	}
 }
 
-// finalOutcome returns the outcome of a proposal after the proposer has closed. Only
-// proposals that entered the queue too late have none; they were not applied.
-func (p *proposer) finalOutcome(one *proposal) ([]fsm.Result, error) {
+// finalOutcome returns the outcome of a proposal after the proposer has stopped. A proposal without an outcome was
+// never passed to raft, so it was certainly not applied.
+func (p *proposer) finalOutcome(request *proposal) ([]fsm.Result, error) {
 	select {
-	case o := <-one.done:
+	case o := <-request.done:
 		return o.results, o.err
 	default:
 		return nil, p.notLeader()
@@ -131,11 +134,11 @@ func (p *proposer) pause(ctx context.Context) (resume func(), err error) {
 // run sends entries until ctx ends.
 func (p *proposer) run(ctx context.Context) {
 	defer close(p.closed)
-	left := make(chan *proposal, 1) // did not fit into the last entry
-	for ctx.Err() == nil {          // propose answers those that are left
+	carryOver := make(chan *proposal, 1) // holds a proposal that did not fit into the last entry
+	for ctx.Err() == nil {               // afterwards, finalOutcome answers the proposals that are still queued
 		queue := p.queue
-		if len(left) > 0 {
-			queue = left
+		if len(carryOver) > 0 {
+			queue = carryOver
 		}
 		var first *proposal
 		select {
@@ -151,7 +154,7 @@ func (p *proposer) run(ctx context.Context) {
 		}
 		batch, rest := p.gather(first)
 		if rest != nil {
-			left <- rest
+			carryOver <- rest
 		}
 		if future, ops := p.send(batch); future != nil {
 			p.finish(batch, future, ops)
@@ -159,8 +162,9 @@ func (p *proposer) run(ctx context.Context) {
 	}
 }
 
-// gather returns first with all queued proposals that fit into the same entry. If it took
-// one that does not fit, it returns that as rest.
+// gather returns a batch of the first proposal and the queued ones that can share its entry. A fenced proposal
+// always gets an entry of its own. If gather dequeues a proposal that cannot join the batch, it returns it as
+// rest.
 func (p *proposer) gather(first *proposal) (batch []*proposal, rest *proposal) {
 	batch = []*proposal{first}
 	ops, bytes := len(first.ops), first.bytes
@@ -169,37 +173,37 @@ func (p *proposer) gather(first *proposal) (batch []*proposal, rest *proposal) {
 	}
 	for {
 		select {
-		case one := <-p.queue:
-			ops, bytes = ops+len(one.ops), bytes+one.bytes
-			if ops > fsm.BatchOpsMax || bytes > fsm.BatchBytesMax-entryOverhead || one.fence != (Fence{}) {
-				return batch, one
+		case request := <-p.queue:
+			ops, bytes = ops+len(request.ops), bytes+request.bytes
+			if ops > fsm.BatchOpsMax || bytes > fsm.BatchBytesMax-entryOverhead || request.fence != (Fence{}) {
+				return batch, request
 			}
-			batch = append(batch, one)
+			batch = append(batch, request)
 		default:
 			return batch, nil
 		}
 	}
 }
 
-// send encodes a batch as one entry and passes it to raft. If encoding fails, it answers
-// the batch and returns a nil future.
+// send encodes a batch as one entry, stamps it with the cluster time, and passes it to raft. If encoding fails, it
+// sends the error to the batch's callers and returns a nil future.
 func (p *proposer) send(batch []*proposal) (future raft.ApplyFuture, ops int) {
 	entry := fsm.Batch{
-		Level: p.level(), Now: p.stamp(), Wall: p.wall(),
+		Level: p.level(), Now: p.clusterTime(), Wall: p.wall(),
 		Term: batch[0].fence.Term, ConfigAt: batch[0].fence.ConfigAt,
 	}
 	var all []fsm.Encoded
-	for _, one := range batch {
-		all = append(all, one.ops...)
+	for _, request := range batch {
+		all = append(all, request.ops...)
 	}
 	data, err := fsm.EncodeEntry(entry, all)
 	if err != nil {
-		for _, one := range batch {
-			one.done <- outcome{err: &rpc.RefusedError{Code: placement.Invalid, Detail: err.Error()}}
+		for _, request := range batch {
+			request.done <- outcome{err: &rpc.RefusedError{Code: placement.Invalid, Detail: err.Error()}}
 		}
 		return nil, 0
 	}
-	p.count(len(all))
+	p.countEntry(len(all))
 	return p.apply(data, enqueueTimeout), len(all)
 }
 
@@ -207,17 +211,19 @@ func (p *proposer) send(batch []*proposal) (future raft.ApplyFuture, ops int) {
 func (p *proposer) finish(batch []*proposal, future raft.ApplyFuture, ops int) {
 	results, err := p.wait(future, ops)
 	if err == nil {
-		p.committed()
+		p.onCommit()
 	}
-	for _, one := range batch {
+	for _, request := range batch {
 		o := outcome{err: err}
 		if err == nil {
-			o.results, results = results[:len(one.ops):len(one.ops)], results[len(one.ops):]
+			o.results, results = results[:len(request.ops):len(request.ops)], results[len(request.ops):]
 		}
-		one.done <- o
+		request.done <- o
 	}
 }
 
+// wait returns the results of an entry. It translates raft's errors into ones that say whether the entry may have
+// been applied.
 func (p *proposer) wait(future raft.ApplyFuture, ops int) ([]fsm.Result, error) {
 	err := future.Error()
 	switch {

@@ -28,11 +28,12 @@ func BenchmarkPropose(b *testing.B) {
 	const callers, size = 16, 100
 	ops := 0
 	p := &proposer{
-		committed: func() {},
-		apply:     func([]byte, time.Duration) raft.ApplyFuture { return instantFuture{results: make([]fsm.Result, ops)} },
-		stamp:     func() placement.Time { return 1 }, level: func() int { return 1 }, notLeader: func() error { return ErrStopped },
-		wall:  time.Now,
-		count: func(n int) { ops = n }, queue: make(chan *proposal, proposalsMax), closed: make(chan struct{}),
+		onCommit:    func() {},
+		apply:       func([]byte, time.Duration) raft.ApplyFuture { return instantFuture{results: make([]fsm.Result, ops)} },
+		clusterTime: func() placement.Time { return 1 }, level: func() int { return 1 },
+		notLeader:  func() error { return ErrStopped },
+		wall:       time.Now,
+		countEntry: func(n int) { ops = n }, queue: make(chan *proposal, proposalsMax), closed: make(chan struct{}),
 	}
 	ctx, cancel := context.WithCancel(b.Context())
 	var all, running sync.WaitGroup

@@ -66,9 +66,9 @@ func proposing(t *testing.T, scenario func(*proposer, *slowLog, context.CancelFu
 	synctest.Test(t, func(t *testing.T) {
 		log := &slowLog{machine: fsm.New()}
 		p := &proposer{
-			committed: func() {},
-			apply:     log.apply, stamp: func() placement.Time { return 1 }, wall: time.Now, level: func() int { return 1 },
-			notLeader: func() error { return &rpc.NotLeaderError{} }, count: func(int) {},
+			onCommit: func() {},
+			apply:    log.apply, clusterTime: func() placement.Time { return 1 }, wall: time.Now, level: func() int { return 1 },
+			notLeader: func() error { return &rpc.NotLeaderError{} }, countEntry: func(int) {},
 			queue: make(chan *proposal, proposalsMax), closed: make(chan struct{}),
 		}
 		ctx, cancel := context.WithCancel(t.Context())

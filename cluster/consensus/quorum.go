@@ -14,15 +14,16 @@ import (
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
-// Times for a leader that cannot write with a majority. A tick is a part of the heartbeat timeout. The
-// leader counts ticks instead of reading a clock, so that a pause of its own process does not count.
+// Timeouts for a stuck leader, which is one that cannot write with a majority. The leader counts its polls instead
+// of reading a clock, so that a pause of its own process does not count.
 const (
-	quorumTicks = 4 // in one heartbeat timeout
-	// handOverTicks is how long it waits if another voter may have a majority. That one must lead before a
-	// lease of six timeouts ends.
-	handOverTicks = 2 * quorumTicks
-	// Otherwise it waits for both of these, because an election would only prolong a short stall.
-	stepDownTicks = 5 * quorumTicks
+	pollsPerTimeout = 4 // polls in one heartbeat timeout
+	// handOverPolls is how long a stuck leader waits before handing over to a voter that may reach a majority. The
+	// successor must lead before the owners' leases expire, which last at least six heartbeat timeouts.
+	handOverPolls = 2 * pollsPerTimeout
+	// Without such a successor, a stuck leader steps down only after both stepDownPolls and stepDownMin, because an
+	// election would only prolong a short stall.
+	stepDownPolls = 5 * pollsPerTimeout
 	stepDownMin   = 3 * time.Second
 )
 
@@ -32,6 +33,9 @@ var errYielded = errors.New("this leader has yielded, because it cannot write wi
 // quorumWatch ends the term of a leader if some voters are silent, and those that answer and can write
 // are no majority (docs/internals/rules.md#s17). raft counts each answer to a heartbeat, also that of a
 // voter whose disk hangs. So it would lead on, and its followers would refuse to vote for anyone else.
+//
+// Suppose that leader n1 cannot reach n2, and the disk of n3 hangs. n3 still answers heartbeats, so raft keeps n1
+// as the leader, although nothing can be committed.
 type quorumWatch struct {
 	term   *Term
 	server *server
@@ -39,8 +43,8 @@ type quorumWatch struct {
 	checks sync.WaitGroup
 }
 
-// watchQuorum runs a [quorumWatch] until ctx ends or this node has yielded. It needs no barrier, which
-// such a leader could not commit.
+// watchQuorum runs a [quorumWatch] until ctx ends or this node has given up leadership. It does not wait for the
+// term's barrier, which a stuck leader could not commit.
 func (r *Runtime) watchQuorum(ctx context.Context, s *server) {
 	term := &Term{Number: s.raft.CurrentTerm(), Elected: time.Now(), runtime: r, raft: s.raft, ended: ctx.Done()}
 	w := &quorumWatch{term: term, server: s, caller: transport.NewCaller(r.cfg.Port)}
@@ -52,14 +56,14 @@ func (r *Runtime) watchQuorum(ctx context.Context, s *server) {
 			continue
 		}
 		round, cancel := context.WithCancel(ctx)
-		able, stuck := w.check(round)
+		writable, stuck := w.check(round)
 		if stuck {
 			cancel()
-			w.yield(ctx, able)
+			w.yield(ctx, writable)
 			return
 		}
 		wait.Sleep(ctx, r.timeout())
-		cancel() // only now, because to cancel a call costs its stream
+		cancel() // only after the sleep, because canceling a running call closes its stream
 	}
 }
 
@@ -87,50 +91,50 @@ func (w *quorumWatch) isSelf(voter raft.Server) bool {
 	return string(voter.ID) == w.term.runtime.Instance()
 }
 
-// check has the voters write to their disks. It returns as soon as a majority has done so, an entry is
-// committed, or no voter is silent. If none of that happens in time, it reports that the leader is stuck,
-// and returns the voters that have written.
-func (w *quorumWatch) check(ctx context.Context) (able []raft.Server, stuck bool) {
+// check asks the voters to write to their disks. It returns as soon as a majority has done so, an entry is
+// committed, or no voter is silent. If none of that happens in time, it reports that the leader is stuck, and
+// returns the voters that have written.
+func (w *quorumWatch) check(ctx context.Context) (writable []raft.Server, stuck bool) {
 	r := w.term.runtime
 	voters := r.votingServers()
 	committed := w.term.CommitIndex()
-	tick := r.timeout() / quorumTicks
+	pollInterval := r.timeout() / pollsPerTimeout
 	wrote := make(chan raft.Server, len(voters))
 	for _, voter := range voters {
 		w.checks.Go(func() {
-			for w.isSilent(voter) || !w.canWrite(ctx, voter, tick) {
-				if !wait.Sleep(ctx, tick) {
+			for w.isSilent(voter) || !w.canWrite(ctx, voter, pollInterval) {
+				if !wait.Sleep(ctx, pollInterval) {
 					return
 				}
 			}
 			wrote <- voter
 		})
 	}
-	ticker := time.NewTicker(tick)
+	ticker := time.NewTicker(pollInterval)
 	defer ticker.Stop()
-	patience := max(stepDownTicks, int(stepDownMin/tick))
-	for ticks := 0; len(able) <= len(voters)/2; {
+	patience := max(stepDownPolls, int(stepDownMin/pollInterval))
+	for polls := 0; len(writable) <= len(voters)/2; {
 		select {
 		case voter := <-wrote:
-			able = append(able, voter)
+			writable = append(writable, voter)
 			continue
 		case <-ctx.Done():
 			return nil, false
 		case <-ticker.C:
-			ticks++
+			polls++
 		}
 		if w.term.CommitIndex() > committed || !slices.ContainsFunc(voters, w.isSilent) {
 			return nil, false
 		}
-		if ticks >= patience || ticks >= handOverTicks && w.hasSuccessor(voters, able) {
-			return able, true
+		if polls >= patience || polls >= handOverPolls && w.hasSuccessor(voters, writable) {
+			return writable, true
 		}
 	}
 	return nil, false
 }
 
-// canWrite reports whether a voter writes to its data directory, and its log has not hung for a tick.
-func (w *quorumWatch) canWrite(ctx context.Context, voter raft.Server, tick time.Duration) bool {
+// canWrite reports whether a voter can write to its data directory, and its log has not hung for pollInterval.
+func (w *quorumWatch) canWrite(ctx context.Context, voter raft.Server, pollInterval time.Duration) bool {
 	r := w.term.runtime
 	asked := rpc.TermRequest{Instance: string(voter.ID), Write: true}
 	var answer rpc.TermAnswer
@@ -140,20 +144,20 @@ func (w *quorumWatch) canWrite(ctx context.Context, voter raft.Server, tick time
 	} else {
 		answer, err = rpc.CallTargetOften[rpc.TermAnswer](ctx, w.caller, r.Target(asked.Instance), rpc.MethodTerm, asked)
 	}
-	return err == nil && answer.Stalled < tick
+	return err == nil && answer.Stalled < pollInterval
 }
 
-// hasSuccessor reports whether a follower can write, and may find a majority among the voters that can
-// write and the silent ones that gossip knows to be alive.
-func (w *quorumWatch) hasSuccessor(voters, able []raft.Server) bool {
+// hasSuccessor reports whether a follower that can write might win an election. Its possible votes are those of
+// the voters that can write, and of the voters that this leader cannot reach but gossip lists as alive.
+func (w *quorumWatch) hasSuccessor(voters, writable []raft.Server) bool {
 	alive := w.term.runtime.cfg.Gossip()
 	votes := 0
 	for _, voter := range voters {
-		if slices.Contains(able, voter) || w.isSilent(voter) && alive[string(voter.ID)] != "" {
+		if slices.Contains(writable, voter) || w.isSilent(voter) && alive[string(voter.ID)] != "" {
 			votes++
 		}
 	}
-	return votes > len(voters)/2 && len(w.followers(able)) > 0
+	return votes > len(voters)/2 && len(w.followers(writable)) > 0
 }
 
 // followers returns the given voters without this node and the silent ones.
@@ -161,9 +165,9 @@ func (w *quorumWatch) followers(voters []raft.Server) []raft.Server {
 	return slices.DeleteFunc(slices.Clone(voters), func(s raft.Server) bool { return w.isSelf(s) || w.isSilent(s) })
 }
 
-// yield hands over to a follower that can write. If none takes over, it stops sending: raft has no call
-// for stepping down, but does so when its lease ends.
-func (w *quorumWatch) yield(ctx context.Context, able []raft.Server) {
+// yield hands leadership to a follower that can write, and then stops sending requests in this term. raft has no
+// call for stepping down, but a leader that sends nothing steps down when its lease ends.
+func (w *quorumWatch) yield(ctx context.Context, writable []raft.Server) {
 	r := w.term.runtime
 	if w.term.Deposed() {
 		return
@@ -174,16 +178,16 @@ func (w *quorumWatch) yield(ctx context.Context, able []raft.Server) {
 		switch {
 		case w.isSilent(voter):
 			silent = append(silent, name)
-		case !slices.Contains(able, voter):
+		case !slices.Contains(writable, voter):
 			unable = append(unable, name)
 		}
 	}
 	r.log.Warn("the voters that answer and can write are no majority: giving up the lead",
 		"silent", silent, "cannot_write", unable)
-	if followers := w.followers(able); len(followers) > 0 {
-		// With the whole log, the successor gets the vote of this node, too. An error needs no handling,
-		// because the term ends either way.
+	if followers := w.followers(writable); len(followers) > 0 {
+		// The successor must have the whole log, so that this node votes for it too. An error needs no handling, because
+		// the term ends either way.
 		_ = w.term.handOver(ctx, r.successors(followers), w.server.raft.LastIndex())
 	}
-	w.server.trans.yielded.Store(w.term.Number)
+	w.server.trans.yieldedTerm.Store(w.term.Number)
 }

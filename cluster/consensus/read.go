@@ -51,11 +51,11 @@ func (r *Runtime) Read(ctx context.Context, c Consistency) (*fsm.View, error) {
 	if err := term.verifier.confirm(ctx); err != nil {
 		return nil, err
 	}
-	return r.appliedTo(ctx, index)
+	return r.awaitApplied(ctx, index)
 }
 
-// appliedTo waits until the local state includes every operation up to index.
-func (r *Runtime) appliedTo(ctx context.Context, index uint64) (*fsm.View, error) {
+// awaitApplied waits until the local state includes every operation up to index.
+func (r *Runtime) awaitApplied(ctx context.Context, index uint64) (*fsm.View, error) {
 	for {
 		view := r.View()
 		last, err := r.lastOperation(view.Index, index)
@@ -73,16 +73,16 @@ func (r *Runtime) appliedTo(ctx context.Context, index uint64) (*fsm.View, error
 	}
 }
 
-// LearnCommitted takes an index that a leader has committed.
+// LearnCommitted records a commit index that a leader has sent.
 func (r *Runtime) LearnCommitted(index uint64) {
-	for old := r.learned.Load(); index > old && !r.learned.CompareAndSwap(old, index); {
-		old = r.learned.Load()
+	for old := r.leaderCommit.Load(); index > old && !r.leaderCommit.CompareAndSwap(old, index); {
+		old = r.leaderCommit.Load()
 	}
 }
 
 // Committed returns the highest index that this node knows to be committed. raft's own commit index
 // ends where the local log does. It must not be called before Open.
-func (r *Runtime) Committed() uint64 { return max(r.learned.Load(), r.Raft().CommitIndex()) }
+func (r *Runtime) Committed() uint64 { return max(r.leaderCommit.Load(), r.Raft().CommitIndex()) }
 
 // HasApplied reports whether the local state includes every operation up to a committed index. It
 // must not be called before Open.

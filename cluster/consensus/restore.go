@@ -25,8 +25,8 @@ import (
 
 // Limits of a restore.
 const (
-	restoreTimeout  = time.Minute // for raft to start it
-	restoreBytesMax = 4 << 30     // size of a snapshot; it is stored on the log's disk in the meantime
+	restoreTimeout  = time.Minute // how long raft may take to start the restore
+	restoreBytesMax = 4 << 30     // largest snapshot; it is buffered on the log's disk
 )
 
 // Names of temporary snapshot files.
@@ -51,7 +51,7 @@ type RestoreOptions struct {
 	By      string // requester, for the log
 	Foreign bool   // allow a snapshot of another cluster
 
-	Actor, Reason string // for the audit; By stands in for a missing actor
+	Actor, Reason string // for the audit log; Actor defaults to By
 }
 
 // restoreRequest is a request to the goroutine of Run.
@@ -85,10 +85,10 @@ func (r *Runtime) Restore(ctx context.Context, saved io.Reader, opts RestoreOpti
 	if err := r.checkSaved(file, saved, opts); err != nil {
 		return err
 	}
-	one := restoreRequest{file, opts, make(chan error, 1)}
+	request := restoreRequest{file, opts, make(chan error, 1)}
 	select {
-	case r.restores <- one:
-		return <-one.result
+	case r.restores <- request:
+		return <-request.result
 	case <-ctx.Done():
 		return fmt.Errorf("restore: %w", ctx.Err())
 	case <-r.ended:
@@ -161,7 +161,7 @@ func (r *Runtime) probeLog(ctx context.Context) (stop func()) {
 
 // restore rewrites the snapshot for the current cluster and passes it to raft. This node
 // must not lead a term in the meantime.
-func (r *Runtime) restore(current *raft.Raft, one restoreRequest) error {
+func (r *Runtime) restore(current *raft.Raft, request restoreRequest) error {
 	if current.State() != raft.Leader {
 		return r.NotLeader()
 	}
@@ -171,15 +171,15 @@ func (r *Runtime) restore(current *raft.Raft, one restoreRequest) error {
 	}
 	defer os.Remove(file.Name())
 	defer file.Close()
-	if _, err := one.saved.Seek(0, io.SeekStart); err != nil {
+	if _, err := request.saved.Seek(0, io.SeekStart); err != nil {
 		return fmt.Errorf("restore: %w", err)
 	}
 	lineage := uuid.NewString()
 	act := fsm.Act{
-		Act: "restore-snapshot", Actor: cmp.Or(one.opts.Actor, one.opts.By), Reason: one.opts.Reason,
+		Act: "restore-snapshot", Actor: cmp.Or(request.opts.Actor, request.opts.By), Reason: request.opts.Reason,
 		Wall: time.Now(),
 	}
-	if err := fsm.RewriteAs(one.saved, r.View(), lineage, act, file); err != nil {
+	if err := fsm.RewriteAs(request.saved, r.View(), lineage, act, file); err != nil {
 		return &rpc.RefusedError{Code: placement.Invalid, Detail: err.Error()}
 	}
 	size, err := file.Seek(0, io.SeekCurrent)
@@ -189,7 +189,8 @@ func (r *Runtime) restore(current *raft.Raft, one restoreRequest) error {
 	if err != nil {
 		return fmt.Errorf("restore: %w", err)
 	}
-	r.log.Warn("restoring a snapshot", "by", one.opts.By, "bytes", size, "lineage", lineage, "file", filepath.Base(file.Name()))
+	r.log.Warn("restoring a snapshot",
+		"by", request.opts.By, "bytes", size, "lineage", lineage, "file", filepath.Base(file.Name()))
 	meta := &raft.SnapshotMeta{Version: raft.SnapshotVersionMax, Size: size}
 	err = current.Restore(meta, file, restoreTimeout)
 	if errors.Is(err, raft.ErrNotLeader) {

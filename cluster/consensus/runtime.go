@@ -34,20 +34,19 @@ type Config struct {
 	// Gossip returns the node addresses of the live gossip members, by instance.
 	Gossip func() map[string]string
 
-	// Heartbeat is the fixed heartbeat that this node requests. If zero, the node
-	// measures what it can sustain.
+	// Heartbeat is a fixed heartbeat timeout for this node to request. If zero, the node measures which timeout it needs.
 	Heartbeat tuning.Report
 	Snapshots Snapshots
-	// Gate, if set, is called before each write of log and snapshots.
+	// Gate, if set, is called before each write to the log or the snapshots. Tests use it to simulate broken disks.
 	Gate func(what string) error
-	// CheckDisk writes to the data directory, after the call has begun.
+	// CheckDisk returns once a test write to the data directory has finished. The write must start after the call.
 	CheckDisk func(context.Context) error
-	// CheckTime, if set, returns how long such a write takes at present.
+	// CheckTime, if set, returns how long the write of CheckDisk currently takes.
 	CheckTime func() time.Duration
 	// OnApply, if set, is called with each entry before it is applied.
 	OnApply func(index, term uint64, data []byte)
-	// OnEntry, if set, is called with what each entry has changed. SyncEntries makes that
-	// durable; it is called before a snapshot replaces the entries.
+	// OnEntry, if set, is called with the changes that each entry has made. SyncEntries must make durable what
+	// OnEntry has recorded; it is called before a snapshot replaces the entries.
 	OnEntry     func(*fsm.Entry)
 	SyncEntries func()
 
@@ -65,8 +64,8 @@ type Snapshots struct {
 	Entries  uint64        // applied since the last snapshot before the next is written; default 8192
 	Every    time.Duration // interval between checks; default 2 min
 	Trailing uint64        // entries kept behind a snapshot for slow followers; default 10240
-	// LogBytes is the size of all entries at which a snapshot is written, however few they are. A
-	// third of it is kept then. Default 96 MiB.
+	// LogBytes is the size of the log at which a snapshot is written, however few entries it has. Up to a third of
+	// that size stays in the log. Default 96 MiB.
 	LogBytes int64
 }
 
@@ -81,38 +80,38 @@ type Runtime struct {
 	cfg     Config
 	log     hclog.Logger
 	machine *machine
-	caller  atomic.Pointer[transport.Caller] // asks the voters about their heartbeat
+	caller  atomic.Pointer[transport.Caller] // for the calls of askVoter
 
-	storage  atomic.Pointer[storage] // nil before Open
-	server   atomic.Pointer[server]  // nil before Open; replaced only by the goroutine of Run
-	admitted admission               // admits raft's streams
-	book     atomic.Pointer[addressBook]
-	building sync.Mutex // held while the book is checked or built
-	locator  *locator
-	learned  atomic.Uint64 // the highest commit index that a leader has told
+	storage      atomic.Pointer[storage] // nil before Open
+	server       atomic.Pointer[server]  // nil before Open; replaced only by the goroutine of Run
+	admitted     admission               // decides which incoming raft streams are accepted
+	book         atomic.Pointer[addressBook]
+	bookMu       sync.Mutex // held while the book is checked or built
+	locator      *locator
+	leaderCommit atomic.Uint64 // the highest commit index received from a leader
 
-	snapshotBytes  atomic.Int64  // of the newest snapshot, as BoundLog last saw it
-	snapshotFailed chan struct{} // size 1: raft could not get at its snapshot
-	noSnapshot     atomic.Bool   // this leader has not replaced that snapshot yet
+	snapshotBytes  atomic.Int64  // size of the newest snapshot, when it was last measured
+	snapshotFailed chan struct{} // size 1: raft could not find or open its snapshot
+	noSnapshot     atomic.Bool   // this leader's snapshot is unreadable, and not replaced yet
 
-	term           atomic.Pointer[Term]     // nil unless this node leads and serves
-	lostLead       atomic.Pointer[lostLead] // the last term that it served; nil = none
-	leaderNotifier wait.Notifier            // the leader or the term may have changed
-	misses         wait.Notifier            // a peer's last raft stream has ended, or the leader is overdue
-	stood          atomic.Uint64            // the last term for which it has stood early
-	stopping       atomic.Bool              // see RefuseVote
+	term              atomic.Pointer[Term]     // nil unless this node leads and serves
+	lostLead          atomic.Pointer[lostLead] // the last term that this node has led; nil = none
+	leaderNotifier    wait.Notifier            // the leader or the term may have changed
+	leaderMissing     wait.Notifier            // a peer's last raft stream has ended, or the leader is overdue
+	earlyElectionTerm atomic.Uint64            // the last term for which this node has started an early election
+	stopping          atomic.Bool              // see RefuseVote
 
 	voterNames atomic.Pointer[map[string]placement.NodeID] // by instance; see findVoterNames
 
-	diverged chan error // size 1
+	diverged chan error // size 1: receives the fatal error from hasDiverged
 
-	restores  chan restoreRequest  // for the goroutine of Run
-	changes   chan heartbeatChange // for the goroutine of Run
-	ended     chan struct{}        // closed when Run accepts no more requests
-	restoring chan struct{}        // size 1: held during a restore
-	lag       lag
-	hearing   hearing
-	patience  atomic.Int64 // nanoseconds; see tuning.Patience
+	restores         chan restoreRequest  // for the goroutine of Run
+	heartbeatChanges chan heartbeatChange // for the goroutine of Run
+	ended            chan struct{}        // closed when Run accepts no more requests
+	restoring        chan struct{}        // size 1: held during a restore
+	lag              lag
+	pauseDetector    pauseDetector
+	patience         atomic.Int64 // nanoseconds; see tuning.Patience
 }
 
 // storage is raft's storage on disk.
@@ -131,7 +130,8 @@ func New(cfg Config) *Runtime {
 	r := &Runtime{
 		cfg: cfg, log: cfg.Logger, machine: m, locator: newLocator(),
 		admitted: newAdmission(), diverged: make(chan error, 1), snapshotFailed: make(chan struct{}, 1),
-		restores: make(chan restoreRequest), changes: make(chan heartbeatChange), ended: make(chan struct{}), restoring: make(chan struct{}, 1),
+		restores: make(chan restoreRequest), heartbeatChanges: make(chan heartbeatChange),
+		ended: make(chan struct{}), restoring: make(chan struct{}, 1),
 		lag: lag{tuning.RecentMax{Window: tuning.Brief}, tuning.RecentMax{Window: tuning.Fresh}},
 	}
 	r.caller.Store(transport.NewCaller(cfg.Port))
@@ -195,8 +195,8 @@ func (r *Runtime) openStorage(dir *datadir.Dir) (_ *storage, err error) {
 	return s, nil
 }
 
-// checkMember refuses a data directory that has a log but no cluster id. Only a node that
-// has pledged to bootstrap a cluster may have that.
+// checkMember refuses a data directory that has a raft log but no cluster id. That is valid only on a bootstrap
+// server that has agreed to form a cluster, and has not learned the id yet.
 func checkMember(s *storage) error {
 	last, err := s.log.LastIndex()
 	if err != nil || last == 0 || !s.dir.Fresh() {

@@ -15,39 +15,38 @@ import (
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
-// server is a raft server with its own transport. raft cannot change its lease while it
-// runs, so a heartbeat change needs a new server over the same log and state machine
-// (docs/internals/rules.md#s17). Open starts the first one; after that, only the goroutine of Run
-// replaces it.
+// server is a raft server with its own transport. raft cannot change the leader's lease while it runs, so a new
+// heartbeat timeout needs a new server over the same log and state machine (docs/internals/rules.md#s17). Open
+// starts the first server; after that, only the goroutine of Run replaces it.
 type server struct {
-	raft       *raft.Raft
-	trans      *serialTransport
-	forwarding sync.WaitGroup // waits for the goroutines of trans
-	streams    *raftStreams
-	calls      callTracker
-	logs       raft.LogStore // the log with raft's cache
-	retaining  *catchup.Log  // logs, as raft sees it
-	heartbeat  time.Duration
-	reloading  sync.Mutex    // held by reload
-	pending    chan struct{} // size 1: held until raft has decided a change of the configuration
+	raft          *raft.Raft
+	trans         *serialTransport
+	forwarding    sync.WaitGroup // waits for the goroutines of trans
+	streams       *raftStreams
+	calls         callTracker
+	logs          raft.LogStore // the log, with a cache of recent entries
+	retainingLog  *catchup.Log  // wraps logs for raft, and keeps entries that lagging followers need
+	heartbeat     time.Duration
+	reloadMu      sync.Mutex    // held by reload
+	pendingChange chan struct{} // size 1: held until a membership change has committed or failed
 }
 
-// startServer starts raft with the given heartbeat. The state machine keeps its state
-// unless the newest snapshot is ahead of it.
+// startServer starts raft with the given heartbeat timeout. The state machine keeps its state unless the newest
+// snapshot is ahead of it.
 func (r *Runtime) startServer(disk *storage, heartbeat time.Duration) error {
 	streams := &raftStreams{
 		Listener: r.cfg.Port.Accept(transport.KindRaft), port: r.cfg.Port, admitted: &r.admitted,
-		closed: make(chan struct{}), onDisconnect: r.misses.Notify, open: map[string]*accepted{},
+		closed: make(chan struct{}), onDisconnect: r.leaderMissing.Notify, open: map[string]*acceptedStreams{},
 	}
-	s := &server{heartbeat: heartbeat, streams: streams, pending: make(chan struct{}, 1)}
+	s := &server{heartbeat: heartbeat, streams: streams, pendingChange: make(chan struct{}, 1)}
 	s.trans = newSerialTransport(raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: streams, ServerAddressProvider: targets(r.Target), Logger: r.cfg.RaftLogger("raft-net"),
 		MaxPool: idleStreams, MaxRPCsInFlight: 1, Timeout: requestTimeout, MsgpackUseNewTimeFormat: true,
 	}), heartbeat)
-	s.trans.sending = r.logTransfer
+	s.trans.onSendSnapshot = r.logTransfer
 	s.trans.generations = &streams.generations
-	s.trans.silent = streams.transfers.expire
-	s.trans.agreed = func() time.Duration { return r.View().Heartbeat.Timeout }
+	s.trans.onHeartbeatTimeout = streams.transfers.expire
+	s.trans.committedTimeout = func() time.Duration { return r.View().Heartbeat.Timeout }
 	disk.log.SetWriteLimit(logstore.WriteLimit(heartbeat))
 	err := disk.log.Guard(func() error {
 		list, err := disk.snapshots.List()
@@ -58,9 +57,9 @@ func (r *Runtime) startServer(disk *storage, heartbeat time.Duration) error {
 		config.NoSnapshotRestoreOnStart = len(list) > 0 && list[0].Index <= r.View().Index
 		logs, stable := disk.log.ForRaft(nil)
 		s.logs = logs
-		s.retaining = r.retainingLog(s, disk)
+		s.retainingLog = r.retainingLog(s, disk)
 		snapshots := watchedSnapshots{disk.snapshots, s.trans, r.snapshotFailed}
-		s.raft, err = raft.NewRaft(config, r.machine, s.retaining, stable, snapshots, s.trans)
+		s.raft, err = raft.NewRaft(config, r.machine, s.retainingLog, stable, snapshots, s.trans)
 		return err
 	})
 	if failed := r.machine.failure(); failed != nil {
@@ -76,11 +75,11 @@ func (r *Runtime) startServer(disk *storage, heartbeat time.Duration) error {
 		return err
 	}
 	s.trans.raft.Store(s.raft)
-	s.trans.holdsBack.Store(new(func(term uint64) bool { return r.holdsBack(s, term) }))
-	s.trans.diverged = func(a *raft.AppendEntriesRequest) bool { return r.hasDiverged(s.raft, a) }
+	s.trans.shouldDelayCampaign.Store(new(func(term uint64) bool { return r.shouldDelayCampaign(s, term) }))
+	s.trans.hasDiverged = func(a *raft.AppendEntriesRequest) bool { return r.hasDiverged(s.raft, a) }
 	s.trans.trim = func(a *raft.AppendEntriesRequest) { skipStored(disk.log, s.raft.LastIndex(), a) }
-	s.trans.committed = r.LearnCommitted
-	s.trans.stalled = func() { r.cfg.Port.CloseStreams(transport.KindRaft) }
+	s.trans.onLeaderCommit = r.LearnCommitted
+	s.trans.onSnapshotStall = func() { r.cfg.Port.CloseStreams(transport.KindRaft) }
 	s.forwarding.Go(s.trans.run)
 	s.forwarding.Go(func() { s.trans.commits.run(s.trans.closed) })
 	r.server.Store(s)
@@ -107,19 +106,19 @@ func (r *Runtime) stopServer(s *server) error {
 	return err
 }
 
-// heartbeatChange is a request to the goroutine of Run.
+// heartbeatChange asks the goroutine of Run to restart raft with another heartbeat timeout.
 type heartbeatChange struct {
 	heartbeat time.Duration
 	why       string
 	result    chan error // size 1
 }
 
-// SetHeartbeat changes raft's heartbeat and returns once it is in effect. If this node is
-// the leader, its term ends. If ctx ends first, the change may still happen.
+// SetHeartbeat changes raft's heartbeat timeout, and returns once it is in effect. If this node is the leader, its
+// term ends. If ctx ends first, the change may still happen.
 func (r *Runtime) SetHeartbeat(ctx context.Context, heartbeat time.Duration, why string) error {
 	change := heartbeatChange{heartbeat, why, make(chan error, 1)}
 	select {
-	case r.changes <- change:
+	case r.heartbeatChanges <- change:
 	case <-ctx.Done():
 		return fmt.Errorf("change heartbeat: %w", ctx.Err())
 	case <-r.ended:
@@ -135,8 +134,8 @@ func (r *Runtime) SetHeartbeat(ctx context.Context, heartbeat time.Duration, why
 	}
 }
 
-// restart replaces the server with one that has another heartbeat, which is saved to disk
-// first. This node must not lead a term in the meantime. An error ends the node.
+// restart saves a new heartbeat timeout to disk, and replaces the raft server with one that uses it. This node
+// must not lead a term in the meantime. An error stops the node.
 func (r *Runtime) restart(ctx context.Context, change heartbeatChange) error {
 	old, disk := r.server.Load(), r.storage.Load()
 	if old.heartbeat == change.heartbeat {
@@ -154,7 +153,7 @@ func (r *Runtime) restart(ctx context.Context, change heartbeatChange) error {
 	return nil
 }
 
-// Heartbeat returns the heartbeat with which raft runs, or 0 before Open. A leader keeps the one with
+// Heartbeat returns the heartbeat timeout with which raft runs, or 0 before Open. A leader keeps the timeout with
 // which it was elected.
 func (r *Runtime) Heartbeat() time.Duration {
 	if s := r.server.Load(); s != nil {
@@ -163,7 +162,8 @@ func (r *Runtime) Heartbeat() time.Duration {
 	return 0
 }
 
-// timeout returns the heartbeat from which waits for other voters follow. A leader may run with a shorter one.
+// timeout returns the longer of this node's heartbeat timeout and the committed one. Waits for other voters are
+// based on it, because a leader may run with a shorter timeout than its followers need.
 func (r *Runtime) timeout() time.Duration { return max(r.Heartbeat(), r.View().Heartbeat.Timeout) }
 
 // entriesMax is how many entries raft sends in one request.
@@ -175,7 +175,7 @@ func (r *Runtime) raftConfig(heartbeat time.Duration) *raft.Config {
 	c.ProtocolVersion = raft.ProtocolVersionMax
 	c.HeartbeatTimeout, c.ElectionTimeout = heartbeat, heartbeat
 	c.LeaderLeaseTimeout = tuning.Lease(heartbeat)
-	c.CommitTimeout = time.Second // commitNews tells followers sooner
+	c.CommitTimeout = time.Second // commitNotifier tells followers sooner
 	c.MaxAppendEntries = entriesMax
 	c.ShutdownOnRemove = false
 	c.NoLegacyTelemetry = true

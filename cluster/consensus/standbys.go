@@ -14,59 +14,61 @@ import (
 
 // Limits of what a leader sends to standbys (docs/internals/rules.md#s17).
 const (
-	// manyServers is the size from which a cluster limits the work for its standbys. It is more than can vote.
+	// manyServers is the cluster size from which requests to standbys are rate-limited. It exceeds the largest
+	// possible number of voters.
 	manyServers = 12
-	// After standbyBurst requests in a row, a standby gets one per gap. The gap grows with the cluster, so
-	// that the leader's work does not.
+	// After standbyBurst requests in a row, the leader leaves a gap between its requests to a standby. The gap grows
+	// with the number of servers, so that the leader's total rate of requests does not.
 	standbyBurst        = 4
 	standbyGapPerServer = 2 * time.Millisecond
 	standbyGapMax       = 250 * time.Millisecond
-	// hurryFor is how long nothing is held back from a standby at which a caller waits.
+	// hurryFor is how long [Runtime.Hurry] lifts the limits for a standby.
 	hurryFor = time.Second
 )
 
-// standbyPace limits the requests to each standby of a large cluster. raft would send each entry, and then the news
-// of its commit, to each server by itself. More nodes also write more entries, so the requests would grow with the
-// square of their number. No commit waits for a standby, which can as well get several entries at once.
-type standbyPace struct {
+// standbyLimiter limits the rate of requests to each standby of a large cluster. Otherwise every entry would cost
+// two requests to every server: the entry and its commit notice. More nodes also write more entries, so the
+// requests would grow with the square of the cluster's size. No commit waits for a standby, so it can just as well
+// get its entries in batches.
+type standbyLimiter struct {
 	bulk bulkWindow
 
 	mu      sync.Mutex
-	servers map[raft.ServerID]*pace
+	servers map[raft.ServerID]*standbyLimit
 }
 
-// pace is that of one standby.
-type pace struct {
-	next      time.Time // of its next request, if there were no bursts
+// standbyLimit is the rate limiter's state for one standby.
+type standbyLimit struct {
+	next      time.Time // when the next request would be allowed without a burst
 	hurriedAt time.Time
 	hurried   wait.Notifier
 }
 
-// of returns the pace of a server. The caller must hold p.mu.
-func (p *standbyPace) of(id raft.ServerID) *pace {
+// of returns the limiter's state for a server. The caller must hold p.mu.
+func (p *standbyLimiter) of(id raft.ServerID) *standbyLimit {
 	if p.servers[id] == nil {
-		p.servers[id] = new(pace)
+		p.servers[id] = new(standbyLimit)
 	}
 	return p.servers[id]
 }
 
-// holds reports whether requests to a server may be held back, until hurried closes.
-func (p *standbyPace) holds(id raft.ServerID, servers []raft.Server) (hurried <-chan struct{}, ok bool) {
+// isLimited reports whether requests to a server may be delayed. A delay must end when hurried is closed.
+func (p *standbyLimiter) isLimited(id raft.ServerID, servers []raft.Server) (hurried <-chan struct{}, ok bool) {
 	isStandby := func(s raft.Server) bool { return s.ID == id && s.Suffrage != raft.Voter }
 	if len(servers) < manyServers || !slices.ContainsFunc(servers, isStandby) {
 		return nil, false
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if len(p.servers) > 2*len(servers) { // most of them have left
+	if len(p.servers) > 2*len(servers) { // most tracked servers have left the cluster
 		clear(p.servers)
 	}
 	s := p.of(id)
 	return s.hurried.Next(), time.Since(s.hurriedAt) >= hurryFor
 }
 
-// pause counts a request to a standby among so many servers, and returns how long the next one must wait.
-func (p *standbyPace) pause(id raft.ServerID, servers int) time.Duration {
+// pause counts a request to a standby, and returns how long the next request must wait. servers is the cluster's size.
+func (p *standbyLimiter) pause(id raft.ServerID, servers int) time.Duration {
 	gap := min(time.Duration(servers)*standbyGapPerServer, standbyGapMax)
 	burst := standbyBurst * gap
 	gap -= rand.N(gap / 4) // so that the standbys do not all answer at the same moment
@@ -80,8 +82,8 @@ func (p *standbyPace) pause(id raft.ServerID, servers int) time.Duration {
 	return max(ahead-burst, 0)
 }
 
-// hurry ends the wait of a standby, and spares it the next ones.
-func (p *standbyPace) hurry(id raft.ServerID) {
+// hurry ends the current delay of requests to a standby, and prevents further delays for hurryFor.
+func (p *standbyLimiter) hurry(id raft.ServerID) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if s := p.servers[id]; s != nil {
@@ -90,9 +92,9 @@ func (p *standbyPace) hurry(id raft.ServerID) {
 	}
 }
 
-// pacedServers returns the raft configuration, or nil if a request is not to be delayed whatever its receiver. A full
-// request means that the receiver is catching up.
-func (t *serialTransport) pacedServers(request *raft.AppendEntriesRequest) []raft.Server {
+// serversForLimiter returns the raft configuration to pass to isLimited. For a request with the maximum number of
+// entries it returns nil, which turns the limit off, because the receiver is catching up.
+func (t *serialTransport) serversForLimiter(request *raft.AppendEntriesRequest) []raft.Server {
 	r := t.raft.Load()
 	if r == nil || len(request.Entries) >= entriesMax {
 		return nil
@@ -109,17 +111,17 @@ func (t *serialTransport) awaitTurn(id raft.ServerID, request *raft.AppendEntrie
 	if bytes < bulkBytes {
 		return func() {}
 	}
-	hurried, held := t.standbys.holds(id, t.pacedServers(request))
+	hurried, held := t.standbys.isLimited(id, t.serversForLimiter(request))
 	if !held {
 		return func() {}
 	}
 	return t.standbys.bulk.takeTurn(bytes, hurried, t.closed)
 }
 
-// rest delays the next request to a standby that has had many.
-func (t *serialTransport) rest(id raft.ServerID, answered *raft.AppendEntriesRequest) {
-	servers := t.pacedServers(answered)
-	hurried, held := t.standbys.holds(id, servers)
+// throttle blocks after a request to a standby until the rate limit allows the next one.
+func (t *serialTransport) throttle(id raft.ServerID, answered *raft.AppendEntriesRequest) {
+	servers := t.serversForLimiter(answered)
+	hurried, held := t.standbys.isLimited(id, servers)
 	if !held {
 		return
 	}
@@ -130,31 +132,31 @@ func (t *serialTransport) rest(id raft.ServerID, answered *raft.AppendEntriesReq
 	}
 }
 
-// sendNews sends the commit index to a follower.
-func (t *serialTransport) sendNews(
+// sendCommitNotice sends the commit index to a follower.
+func (t *serialTransport) sendCommitNotice(
 	id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
 ) error {
 	err := t.NetworkTransport.AppendEntries(id, to, args, resp)
 	if err == nil && resp.Success {
-		t.rest(id, args)
+		t.throttle(id, args)
 	}
 	return err
 }
 
-// Hurry sends a follower its next entries without delay, because a caller may be waiting for them there.
+// Hurry briefly lifts the rate limit for a follower, because a client of that follower may be waiting for new entries.
 func (r *Runtime) Hurry(instance string) {
 	if s := r.server.Load(); s != nil {
 		s.trans.standbys.hurry(raft.ServerID(instance))
 	}
 }
 
-// LearnHeartbeat records the heartbeat with which a follower runs. It must not be called before Open.
+// LearnHeartbeat records the heartbeat timeout that a follower has reported. It must not be called before Open.
 func (r *Runtime) LearnHeartbeat(instance string, heartbeat time.Duration) {
-	r.server.Load().trans.trips.setSwitched(raft.ServerID(instance), heartbeat == tuning.Longest)
+	r.server.Load().trans.trips.setStandbyTimeout(raft.ServerID(instance), heartbeat == tuning.Longest)
 }
 
-// FirstHeartbeat returns the heartbeat with which a node that has just joined should run. In a large cluster,
-// it will probably stay a standby, and is spared a restart of raft.
+// FirstHeartbeat returns the heartbeat timeout for a node that has just joined. In a large cluster the node will
+// probably stay a standby, so it gets a standby's timeout at once, which saves a restart of raft.
 func (t *Term) FirstHeartbeat() time.Duration {
 	if len(t.Servers()) >= manyServers {
 		return tuning.Longest

@@ -11,9 +11,9 @@ import (
 func TestLateReportDoesNotSpareVoter(t *testing.T) {
 	var trips roundTrips
 	trips.reset()
-	trips.countRound("promoted", true)
-	trips.setSwitched("promoted", true)
-	trips.countRound("promoted", false) // the configuration does not have its vote yet
+	trips.recordSuffrage("promoted", true)
+	trips.setStandbyTimeout("promoted", true)
+	trips.recordSuffrage("promoted", false) // the configuration does not have its vote yet
 	trips.pause("promoted", time.Millisecond)
 	if pause := trips.pause("promoted", time.Millisecond); pause > 2*time.Millisecond {
 		t.Errorf("its next heartbeat is sent in %v", pause)
@@ -29,7 +29,7 @@ func TestLargeRequestsTakeTurns(t *testing.T) {
 			end = w.takeTurn(bulkBytes, nil, nil)
 			return time.Since(began), end
 		}
-		for range 3 * bulkTurns {
+		for range 3 * bulkRequestsMin {
 			took, end := waited()
 			if took > 0 {
 				t.Fatalf("a request waited for %v, although all others were answered", took)
@@ -37,7 +37,7 @@ func TestLargeRequestsTakeTurns(t *testing.T) {
 			end()
 		}
 		var unanswered []func()
-		for range bulkTurns {
+		for range bulkRequestsMin {
 			_, end := waited()
 			unanswered = append(unanswered, end)
 		}

@@ -12,7 +12,7 @@ import (
 
 // Server is a member of the raft configuration.
 type Server struct {
-	Node     placement.NodeID // "" until the server has announced itself
+	Node     placement.NodeID // "" until the server has registered with the leader
 	Instance string
 	Address  string // "" if another server has taken it
 	Voter    bool
@@ -21,7 +21,7 @@ type Server struct {
 // Status is a node's view of raft at one moment.
 type Status struct {
 	Leader      *rpc.Leader // nil = unknown
-	IsLeader    bool        // has passed the barrier of its term
+	IsLeader    bool        // this node leads, and has passed the barrier of its term
 	Term        uint64
 	Index       uint64        // last entry applied locally
 	CommitIndex uint64        // as far as this node knows
@@ -47,7 +47,7 @@ func (r *Runtime) Status() Status {
 	s.Servers = r.Servers()
 	for _, one := range s.Servers {
 		if one.Voter {
-			if s.Leader == nil { // otherwise a voter that the state lacks was removed, and its id may be taken
+			if s.Leader == nil { // with a leader, an unnamed voter was removed, and its node id may be reused
 				one.Node = r.voterName(one)
 			}
 			s.Voters = append(s.Voters, one.Node)
@@ -64,7 +64,7 @@ func (r *Runtime) Servers() []Server {
 	if !slices.Equal(configuration, book.servers) {
 		return namedServers(configuration, book.node)
 	}
-	return slices.Clone(book.named)
+	return slices.Clone(book.namedServers)
 }
 
 func namedServers(configuration []raft.Server, nodes map[string]*placement.Node) []Server {
@@ -76,14 +76,14 @@ func namedServers(configuration []raft.Server, nodes map[string]*placement.Node)
 }
 
 func serverOf(s raft.Server, nodes map[string]*placement.Node) Server {
-	one := Server{Instance: string(s.ID), Address: dialable(s), Voter: s.Suffrage == raft.Voter}
+	one := Server{Instance: string(s.ID), Address: dialAddress(s), Voter: s.Suffrage == raft.Voter}
 	if node := nodes[one.Instance]; node != nil {
 		one.Node = node.ID
 	}
 	return one
 }
 
-// WorstDelays returns the longest synced write and the latest timer of the last minutes.
+// WorstDelays returns the longest recent synced write, and the longest recent delay of a timer.
 func (r *Runtime) WorstDelays() (write, timer time.Duration) {
 	return r.storage.Load().log.WorstWrite(), r.lag.worst.Get(time.Now())
 }

@@ -38,7 +38,7 @@ type raftStreams struct {
 	once         sync.Once
 
 	mu   sync.Mutex
-	open map[string]*accepted // by instance
+	open map[string]*acceptedStreams // by instance
 
 	generations generations
 	transfers   transfers
@@ -68,50 +68,50 @@ func (s *raftStreams) Accept() (net.Conn, error) {
 			conn.Close()
 			continue
 		}
-		return s.counted(conn, peer.Instance), nil
+		return s.track(conn, peer.Instance), nil
 	}
 }
 
-// accepted is the open streams that one server has dialed.
-type accepted struct {
-	streams map[*countedStream]bool
-	lost    time.Time // when the last request arrived on a stream that has ended since
+// acceptedStreams is the set of open streams that one server has dialed to this node.
+type acceptedStreams struct {
+	streams        map[*trackedStream]bool
+	lastClosedRead time.Time // the latest time at which data arrived on a stream that is now closed
 }
 
-// abandonedAfter is how much longer a stream must have been idle than one that has ended, to count as
-// ended too. If a firewall has dropped it, its end never arrives.
+// An open stream counts as dead if its last data is at least abandonedAfter older than that of a closed stream
+// from the same server. If a firewall has dropped a stream, this node never sees it close.
 const abandonedAfter = time.Second
 
 // connected reports whether a stream is open that the server may still be using.
-func (a *accepted) connected() bool {
+func (a *acceptedStreams) connected() bool {
 	for c := range a.streams {
-		if a.lost.Sub(c.lastRead()) < abandonedAfter {
+		if a.lastClosedRead.Sub(c.lastRead()) < abandonedAfter {
 			return true
 		}
 	}
 	return false
 }
 
-// counted counts an accepted stream until it is closed.
-func (s *raftStreams) counted(conn net.Conn, instance string) net.Conn {
-	c := &countedStream{Conn: conn, bulk: &s.bulk, opened: time.Now()}
+// track wraps an accepted stream, and lists it as open until it is closed.
+func (s *raftStreams) track(conn net.Conn, instance string) net.Conn {
+	c := &trackedStream{Conn: conn, bulk: &s.bulk, opened: time.Now()}
 	c.ended = sync.OnceFunc(func() { s.ended(instance, c) })
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.open[instance] == nil {
-		s.open[instance] = &accepted{streams: map[*countedStream]bool{}}
+		s.open[instance] = &acceptedStreams{streams: map[*trackedStream]bool{}}
 	}
 	s.open[instance].streams[c] = true
 	return c
 }
 
 // ended records the end of an accepted stream.
-func (s *raftStreams) ended(instance string, c *countedStream) {
+func (s *raftStreams) ended(instance string, c *trackedStream) {
 	s.mu.Lock()
 	from := s.open[instance]
 	delete(from.streams, c)
-	if read := c.lastRead(); read.After(from.lost) {
-		from.lost = read
+	if read := c.lastRead(); read.After(from.lastClosedRead) {
+		from.lastClosedRead = read
 	}
 	if len(from.streams) == 0 {
 		delete(s.open, instance)
@@ -145,21 +145,21 @@ func (s *raftStreams) lastRead(id raft.ServerID) (last time.Time) {
 	return last
 }
 
-// countedStream is an accepted stream. raft closes it as soon as reading fails.
-type countedStream struct {
+// trackedStream is an accepted stream that records when data arrives. raft closes it as soon as a read fails.
+type trackedStream struct {
 	net.Conn
 	ended  func()
 	bulk   *atomic.Uint64
 	read   atomic.Int64 // bytes of the current request
 	opened time.Time
-	readAt atomic.Int64 // nanoseconds after opened
+	readAt atomic.Int64 // when data last arrived, in nanoseconds since the stream was opened
 }
 
 // lastRead returns when data last arrived, or when the stream was opened.
-func (c *countedStream) lastRead() time.Time { return c.opened.Add(time.Duration(c.readAt.Load())) }
+func (c *trackedStream) lastRead() time.Time { return c.opened.Add(time.Duration(c.readAt.Load())) }
 
 // Read implements net.Conn.
-func (c *countedStream) Read(b []byte) (int, error) {
+func (c *trackedStream) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	if n > 0 {
 		c.readAt.Store(int64(time.Since(c.opened)))
@@ -171,7 +171,7 @@ func (c *countedStream) Read(b []byte) (int, error) {
 }
 
 // Write sends the answer, which ends a request.
-func (c *countedStream) Write(b []byte) (int, error) {
+func (c *trackedStream) Write(b []byte) (int, error) {
 	c.read.Store(0)
 	return c.Conn.Write(b)
 }
@@ -181,7 +181,7 @@ func (c *countedStream) Write(b []byte) (int, error) {
 func (r *Runtime) BulkReceived() uint64 { return r.server.Load().streams.bulk.Load() }
 
 // Close implements net.Conn.
-func (c *countedStream) Close() error {
+func (c *trackedStream) Close() error {
 	defer c.ended()
 	return c.Conn.Close()
 }
@@ -205,11 +205,11 @@ func (t targets) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
 	return raft.ServerAddress(to.Instance + "@" + to.Address), nil
 }
 
-// Dial opens a stream to a server that [targets] has named.
+// Dial opens a stream to a server. The target has the form "instance@address"; see [targets].
 func (s *raftStreams) Dial(target raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	instance, address, _ := strings.Cut(string(target), "@")
 	to := transport.Target{Instance: instance, Address: address}
-	stream := &pacedStream{
+	stream := &dialedStream{
 		instance: instance, transfers: &s.transfers, generations: &s.generations,
 		dial: func() (net.Conn, error) { return s.dial(to, timeout) },
 	}
@@ -222,7 +222,7 @@ func (s *raftStreams) Dial(target raft.ServerAddress, timeout time.Duration) (ne
 func (s *raftStreams) dial(to transport.Target, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	go func() { // raft stops only when its dials have ended
+	go func() { // cancel the dial on Close, because raft's shutdown waits for it
 		select {
 		case <-s.closed:
 			cancel()

@@ -35,14 +35,14 @@ func portTransport(t *testing.T, sim *simnet.Net, instance, ip string) (*serialT
 	close(admitted.ready)
 	streams := &raftStreams{
 		Listener: port.Accept(transport.KindRaft), port: port, admitted: &admitted,
-		closed: make(chan struct{}), onDisconnect: func() {}, open: map[string]*accepted{},
+		closed: make(chan struct{}), onDisconnect: func() {}, open: map[string]*acceptedStreams{},
 	}
 	trans := newSerialTransport(raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: streams, MaxPool: idleStreams, Timeout: time.Second, Logger: hclog.NewNullLogger(),
 		ServerAddressProvider: targets(func(id string) transport.Target { return transport.Target{Instance: id, Address: "10.0.0.2:1"} }),
 	}), time.Second)
 	trans.generations = &streams.generations
-	trans.silent = streams.transfers.expire
+	trans.onHeartbeatTimeout = streams.transfers.expire
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() { _ = port.Run(ctx) })

@@ -21,28 +21,30 @@ const (
 	proposeTimeout = 10 * time.Second
 )
 
-// Term is a raft term in which this node is the leader.
+// Term is a raft term in which this node is the leader. Config.Lead receives it, and calls [Term.Barrier],
+// [Term.Start] and [Term.Serve] in this order.
 type Term struct {
 	Number  uint64    // raft's term number; set by Barrier
 	Elected time.Time // when this node won the election
 
-	runtime  *Runtime
-	raft     *raft.Raft
-	stamp    func() placement.Time
-	proposer *proposer
-	verifier *verifier
-	leases   *verifier     // confirms renewals of leases
-	changing chan struct{} // size 1: held during a membership change
-	pending  chan struct{} // of the server
-	ended    <-chan struct{}
+	runtime        *Runtime
+	raft           *raft.Raft
+	clusterTime    func() placement.Time
+	proposer       *proposer
+	verifier       *verifier
+	leaseVerifier  *verifier     // confirms leadership for lease renewals, with disk writes
+	membershipLock chan struct{} // size 1: held during a membership change
+	pendingChange  chan struct{} // server.pendingChange, which outlives the term
+	ended          <-chan struct{}
 }
 
-// Run handles terms, restores and heartbeat changes until ctx ends. It does one at a
-// time, and waits for the end of each term. An error means that raft has stopped.
+// Run starts a term whenever this node is elected, and ends it when leadership is lost. It also carries out
+// restores and changes of the heartbeat timeout. Each of these first ends the current term and waits for it, so
+// they never overlap. Run returns nil when ctx ends. An error means that raft has stopped.
 func (r *Runtime) Run(ctx context.Context) error {
 	defer close(r.ended)
-	var standing sync.WaitGroup
-	defer standing.Wait()
+	var campaigns sync.WaitGroup
+	defer campaigns.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	current := r.server.Load().raft
@@ -69,25 +71,25 @@ func (r *Runtime) Run(ctx context.Context) error {
 			return nil
 		case <-observations:
 			r.leaderNotifier.Notify()
-		case one := <-r.restores:
+		case request := <-r.restores:
 			stop()
 			stopProbe := r.probeLog(ctx)
-			one.result <- r.restore(current, one)
+			request.result <- r.restore(current, request)
 			stopProbe()
 			if stop = func() {}; current.State() == raft.Leader {
 				stop = r.startTerm(ctx, current)
 			}
-		case to := <-r.changes:
+		case to := <-r.heartbeatChanges:
 			if err := change(to); err != nil {
 				return err
 			}
 		case leads := <-current.LeaderCh():
-			stop() // two true values in a row: leadership was lost and won again in between
+			stop() // also if leads is true: leadership may have been lost and won again since the last value
 			stop = func() {}
 			if leads {
 				stop = r.startTerm(ctx, current)
 			} else {
-				standing.Go(func() { r.standAgain(ctx) })
+				campaigns.Go(func() { r.campaignAgain(ctx) })
 			}
 			r.leaderNotifier.Notify()
 		}
@@ -116,7 +118,7 @@ func (r *Runtime) startTerm(ctx context.Context, current *raft.Raft) (stop func(
 	parts.Go(func() {
 		r.cfg.Lead(ctx, &Term{
 			Elected: time.Now(), runtime: r, raft: current,
-			changing: make(chan struct{}, 1), pending: s.pending, ended: ctx.Done(),
+			membershipLock: make(chan struct{}, 1), pendingChange: s.pendingChange, ended: ctx.Done(),
 		})
 	})
 	return func() {
@@ -135,7 +137,7 @@ func (t *Term) Barrier(ctx context.Context) bool {
 		cancel()
 		if err == nil && t.raft.CurrentTerm() == term && t.raft.State() == raft.Leader {
 			t.Number = term
-			t.tellCommitted()
+			t.notifyCommitted()
 			return true
 		}
 		if ctx.Err() == nil {
@@ -146,25 +148,25 @@ func (t *Term) Barrier(ctx context.Context) bool {
 	return false
 }
 
-// tellCommitted sends the present commit index to the followers.
-func (t *Term) tellCommitted() {
-	index := t.raft.CommitIndex() // before the term: it may come from a later leader
+// notifyCommitted sends the present commit index to the followers.
+func (t *Term) notifyCommitted() {
+	index := t.raft.CommitIndex() // read before the term, so a later leader's index is never sent in an old term
 	t.runtime.server.Load().trans.commits.committed(t.raft.CurrentTerm(), index)
 }
 
-// Start lets the term propose until ctx ends, with entries stamped by the leader's clock.
-// The returned function waits for the end. Start must be called after Barrier and before
-// the methods below.
+// Start starts the goroutines that propose entries and confirm leadership. stamp returns the cluster time for each
+// entry. The goroutines run until ctx ends, and waitEnd waits for them. Start must be called after Barrier and
+// before the methods below.
 func (t *Term) Start(ctx context.Context, stamp func() placement.Time) (waitEnd func()) {
-	t.stamp = stamp
+	t.clusterTime = stamp
 	t.proposer = newProposer(t.runtime, t.raft.Apply, stamp)
-	t.proposer.committed = t.tellCommitted
+	t.proposer.onCommit = t.notifyCommitted
 	t.verifier = newVerifier(t.runtime, t.raft, t.Number)
-	t.leases = newLeaseVerifier(t.runtime, t.raft, t.Number)
+	t.leaseVerifier = newLeaseVerifier(t.runtime, t.raft, t.Number)
 	var parts sync.WaitGroup
 	parts.Go(func() { t.proposer.run(ctx) })
 	parts.Go(func() { t.verifier.run(ctx) })
-	parts.Go(func() { t.leases.run(ctx) })
+	parts.Go(func() { t.leaseVerifier.run(ctx) })
 	return parts.Wait
 }
 
@@ -180,24 +182,24 @@ func (t *Term) Serve() (withdraw func()) {
 	}
 }
 
-// Term returns the current term if this node leads and serves, or nil.
+// Term returns the current term if this node leads and has called [Term.Serve], or nil.
 func (r *Runtime) Term() *Term { return r.term.Load() }
 
-// Propose appends operations to the log and returns their results in order. An error
-// means that all were refused, that nothing was applied (*rpc.NotLeaderError), or wraps
-// ErrOutcomeUnknown.
+// Propose appends operations to the log, and returns their results in order once they are applied. After an error
+// that wraps [ErrOutcomeUnknown], the operations may have been applied, or may still be. After any other error,
+// such as a [*rpc.NotLeaderError], none was applied.
 func (t *Term) Propose(ctx context.Context, f Fence, ops ...fsm.Op) ([]fsm.Result, error) {
 	return t.proposer.propose(ctx, f, ops...)
 }
 
-// ConfirmOnDisk is a linearizable read for which a majority of the voters, asked after the
-// call began, has also written to its disks.
+// ConfirmOnDisk is a linearizable read that also proves that the cluster can write: a majority of the voters must
+// write to disk, after the call began, before confirming that this node leads.
 func (t *Term) ConfirmOnDisk(ctx context.Context) (*fsm.View, error) {
 	index := t.CommitIndex()
-	if err := t.leases.confirm(ctx); err != nil {
+	if err := t.leaseVerifier.confirm(ctx); err != nil {
 		return nil, err
 	}
-	return t.runtime.appliedTo(ctx, index)
+	return t.runtime.awaitApplied(ctx, index)
 }
 
 // Fence makes a batch valid only in this term and with the configuration of the view.
@@ -206,19 +208,20 @@ func (t *Term) Fence(view *fsm.View) Fence { return Fence{t.Number, view.ConfigG
 // CommitIndex returns the index of the last committed entry.
 func (t *Term) CommitIndex() uint64 { return t.raft.CommitIndex() }
 
-// Lock serializes membership changes. It also waits until raft has decided a change whose caller has
-// given up, so that the holder plans with a configuration that nobody else changes. raft could check
-// that by the index of the configuration, but GetConfiguration always returns the index 0. The caller
-// must call Unlock afterwards.
+// Lock serializes membership changes. If it returns nil, the caller must call Unlock.
+//
+// Lock also waits for an earlier change whose caller has timed out, but which raft may still commit. Otherwise the
+// configuration could change while the lock's holder plans with it. raft's prevIndex argument is meant to catch
+// that, but cannot be used, because GetConfiguration always returns the index 0.
 func (t *Term) Lock(ctx context.Context) error {
-	if err := t.acquire(ctx, t.changing); err != nil {
+	if err := t.acquire(ctx, t.membershipLock); err != nil {
 		return err
 	}
-	if err := t.acquire(ctx, t.pending); err != nil {
+	if err := t.acquire(ctx, t.pendingChange); err != nil {
 		t.Unlock()
 		return err
 	}
-	<-t.pending
+	<-t.pendingChange
 	return nil
 }
 
@@ -234,7 +237,7 @@ func (t *Term) acquire(ctx context.Context, slot chan struct{}) error {
 }
 
 // Unlock releases the lock.
-func (t *Term) Unlock() { <-t.changing }
+func (t *Term) Unlock() { <-t.membershipLock }
 
 // Servers returns the latest raft configuration, committed or not.
 func (t *Term) Servers() []raft.Server {
@@ -243,7 +246,7 @@ func (t *Term) Servers() []raft.Server {
 
 // AddNonvoter adds a server, or updates its address. A voter stays a voter.
 func (t *Term) AddNonvoter(ctx context.Context, id raft.ServerID, address raft.ServerAddress) error {
-	return t.change(ctx, "add server", func() raft.Future {
+	return t.changeMembership(ctx, "add server", func() raft.Future {
 		return t.raft.AddNonvoter(id, address, 0, configTimeout)
 	})
 }
@@ -259,51 +262,51 @@ func (t *Term) Promote(ctx context.Context, id raft.ServerID, address raft.Serve
 	if err := t.prepareVoter(ctx, raft.Server{ID: id, Address: address}); err != nil {
 		return fmt.Errorf("set the heartbeat of %s before it votes: %w", address, err)
 	}
-	t.runtime.Hurry(string(id)) // the next commit may need it
-	return t.change(ctx, "promote server", func() raft.Future {
+	t.runtime.Hurry(string(id)) // the next commit may need the new voter
+	return t.changeMembership(ctx, "promote server", func() raft.Future {
 		return t.raft.AddVoter(id, address, 0, configTimeout)
 	})
 }
 
 // Demote makes a voter a nonvoter.
 func (t *Term) Demote(ctx context.Context, id raft.ServerID) error {
-	return t.change(ctx, "demote server", func() raft.Future {
+	return t.changeMembership(ctx, "demote server", func() raft.Future {
 		return t.raft.DemoteVoter(id, 0, configTimeout)
 	})
 }
 
 // Remove removes a server from the configuration.
 func (t *Term) Remove(ctx context.Context, id raft.ServerID) error {
-	return t.change(ctx, "remove server", func() raft.Future {
+	return t.changeMembership(ctx, "remove server", func() raft.Future {
 		return t.raft.RemoveServer(id, 0, configTimeout)
 	})
 }
 
-// change applies one change to the current raft configuration and waits until it is
+// changeMembership applies one change to the current raft configuration and waits until it is
 // committed. The caller must hold the lock.
-func (t *Term) change(ctx context.Context, what string, begin func() raft.Future) error {
+func (t *Term) changeMembership(ctx context.Context, what string, begin func() raft.Future) error {
 	ctx, cancel := context.WithTimeout(ctx, configTimeout)
 	defer cancel()
-	if err := t.acquire(ctx, t.pending); err != nil {
+	if err := t.acquire(ctx, t.pendingChange); err != nil {
 		return err
 	}
-	if t.Deposed() { // if it leads again, another leader may have changed the configuration
-		<-t.pending
+	if t.Deposed() { // even if this node leads again, another leader may have changed the configuration
+		<-t.pendingChange
 		return t.runtime.NotLeader()
 	}
 	err := t.runtime.await(ctx, func() raft.Future {
-		defer func() { <-t.pending }()
-		return decided{begin().Error()}
+		defer func() { <-t.pendingChange }()
+		return resolvedFuture{begin().Error()}
 	})
 	if err != nil {
 		return fmt.Errorf("%s in the raft configuration: %w", what, err)
 	}
-	t.tellCommitted()
+	t.notifyCommitted()
 	return nil
 }
 
-// decided is a future that has its result.
-type decided struct{ err error }
+// resolvedFuture is a raft.Future whose result is already known.
+type resolvedFuture struct{ err error }
 
 // Error implements raft.Future.
-func (d decided) Error() error { return d.err }
+func (d resolvedFuture) Error() error { return d.err }

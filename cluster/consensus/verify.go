@@ -17,7 +17,8 @@ import (
 const (
 	readsMax      = 4096 // size of the queue
 	verifyTimeout = 2 * time.Second
-	// stragglerWait is how long a call goes on after its round. To cancel it costs a stream, and so a handshake.
+	// stragglerWait is how long unanswered calls may continue after a verification has ended. Canceling a call closes
+	// its stream, so the next call would need a new handshake.
 	stragglerWait = 50 * time.Millisecond
 )
 
@@ -29,16 +30,16 @@ const (
 // even if the follower sent it earlier. A leader that was paused with a heartbeat in
 // flight would count that answer and wrongly believe that it still leads.
 type verifier struct {
-	voters    func() (others []raft.Server, self bool)
-	leads     func() bool
-	term      func(ctx context.Context, voter raft.Server) (uint64, error)
-	notLeader func() error                    // returned to reads when this node does not lead
-	own       uint64                          // this leader's term
-	write     func(ctx context.Context) error // writes to this node's disk before it confirms; nil = not needed
-	gather    time.Duration                   // how long a round waits for more reads
-	queue     chan chan error
-	closed    chan struct{} // closed when the queue is no longer read
-	turns     sync.Map      // for each voter, a chan struct{} of size 1 that is held during a call
+	voters     func() (others []raft.Server, self bool)
+	leads      func() bool
+	term       func(ctx context.Context, voter raft.Server) (uint64, error)
+	notLeader  func() error                    // returned to reads when this node does not lead
+	ownTerm    uint64                          // this leader's term
+	write      func(ctx context.Context) error // writes to this node's disk before it confirms; nil = not needed
+	batchDelay time.Duration                   // how long to collect more reads before asking the voters
+	queue      chan chan error
+	closed     chan struct{} // closed when the queue is no longer read
+	callSlots  sync.Map      // for each voter, a chan struct{} of size 1 that is held during a call
 }
 
 // AnswerTerm answers a leader that verifies its leadership.
@@ -59,14 +60,14 @@ func (r *Runtime) AnswerTerm(ctx context.Context, _ transport.Identity, asked rp
 	return rpc.TermAnswer{Term: term, Stalled: r.storage.Load().log.Stalled()}, nil
 }
 
-// leaseGather is how long the leader collects renewals of leases before it asks the voters:
-// each round costs a write on all of them.
-const leaseGather = 20 * time.Millisecond
+// leaseBatchDelay is how long the leader collects lease renewals before it asks the voters, because each
+// verification costs a disk write on every voter.
+const leaseBatchDelay = 20 * time.Millisecond
 
 // newLeaseVerifier returns a verifier whose voters also write to their disks.
 func newLeaseVerifier(r *Runtime, raftServer *raft.Raft, term uint64) *verifier {
 	v := newVerifier(r, raftServer, term)
-	v.gather, v.write = leaseGather, r.cfg.CheckDisk
+	v.batchDelay, v.write = leaseBatchDelay, r.cfg.CheckDisk
 	return v
 }
 
@@ -86,7 +87,7 @@ func newVerifier(r *Runtime, raftServer *raft.Raft, term uint64) *verifier {
 		},
 		leads:     func() bool { return raftServer.State() == raft.Leader && raftServer.CurrentTerm() == term },
 		notLeader: r.NotLeader,
-		own:       term,
+		ownTerm:   term,
 		queue:     make(chan chan error, readsMax), closed: make(chan struct{}),
 	}
 	caller := transport.NewCaller(r.cfg.Port)
@@ -119,8 +120,7 @@ func (v *verifier) confirm(ctx context.Context) error {
 	}
 }
 
-// run handles reads until ctx ends. Reads that arrive while the voters are being asked
-// share the next round.
+// run handles reads until ctx ends. Reads that arrive while the voters are being asked share the next verification.
 func (v *verifier) run(ctx context.Context) {
 	var asking sync.WaitGroup
 	for {
@@ -133,8 +133,8 @@ func (v *verifier) run(ctx context.Context) {
 			asking.Wait()
 			return
 		}
-		if v.gather > 0 {
-			wait.Sleep(ctx, v.gather)
+		if v.batchDelay > 0 {
+			wait.Sleep(ctx, v.batchDelay)
 		}
 		for more := true; more; {
 			select {
@@ -184,7 +184,7 @@ func (v *verifier) verify(ctx context.Context, asking *sync.WaitGroup) error {
 		})
 	}
 	if self && v.write != nil {
-		asking.Go(func() { answers <- answer{v.own, v.write(ctx)} })
+		asking.Go(func() { answers <- answer{v.ownTerm, v.write(ctx)} })
 	}
 	var failed error
 	for agree < need {
@@ -196,7 +196,7 @@ func (v *verifier) verify(ctx context.Context, asking *sync.WaitGroup) error {
 		switch {
 		case a.err != nil:
 			failed = a.err
-		case a.term > v.own:
+		case a.term > v.ownTerm:
 			return v.notLeader()
 		default:
 			agree++
@@ -205,9 +205,10 @@ func (v *verifier) verify(ctx context.Context, asking *sync.WaitGroup) error {
 	return nil
 }
 
-// ask calls a voter as soon as its call of an earlier round has ended, unless this round is over by then.
+// ask returns a voter's current term. Only one call to each voter runs at a time, so ask first waits for the
+// previous call. It stops waiting when the channel over is closed.
 func (v *verifier) ask(ctx context.Context, over <-chan struct{}, voter raft.Server) (uint64, error) {
-	stored, _ := v.turns.LoadOrStore(voter.ID, make(chan struct{}, 1))
+	stored, _ := v.callSlots.LoadOrStore(voter.ID, make(chan struct{}, 1))
 	turn, _ := stored.(chan struct{})
 	select {
 	case turn <- struct{}{}:

@@ -31,7 +31,7 @@ func prover(t *testing.T, others int, self bool, answer func(ctx context.Context
 		leads:     func() bool { return true },
 		term:      func(ctx context.Context, v raft.Server) (uint64, error) { return answer(ctx, string(v.ID)) },
 		notLeader: func() error { return errDenied },
-		own:       7, queue: make(chan chan error, readsMax), closed: make(chan struct{}),
+		ownTerm:   7, queue: make(chan chan error, readsMax), closed: make(chan struct{}),
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})

@@ -9,8 +9,9 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// findVoterNames searches the log for the voters that the state does not know. After a start, raft applies no entry
-// until there is a leader. Just then, the operator needs to be told which voters to start.
+// findVoterNames searches the unapplied log for the node ids of voters that the state does not list. After a
+// restart, raft applies no entry until there is a leader. But it is while there is no leader that the operator
+// needs to know which voters to start.
 func (r *Runtime) findVoterNames(ctx context.Context) {
 	names := map[string]placement.NodeID{}
 	unnamed := map[string]bool{}
@@ -36,7 +37,7 @@ func (r *Runtime) findVoterNames(ctx context.Context) {
 	r.voterNames.Store(&names)
 }
 
-// voterName returns the id of a voter, by the state or else by the log. It returns "" if neither has it.
+// voterName returns the node id of a voter, from the state or else from the log. It returns "" if neither has it.
 func (r *Runtime) voterName(s Server) placement.NodeID {
 	if names := r.voterNames.Load(); s.Node == "" && names != nil {
 		return (*names)[s.Instance]

@@ -1,7 +1,7 @@
-// Package copies passes a node its tasks from the replicated state, and the node's reports to the
-// leader.
+// Package copies is a part of a Holdfast node: it reads the node's tasks from the replicated state, and sends the
+// node's reports about its copies to the leader.
 //
-// This package is a part of a node. To run a node in your program, use package agent.
+// To run a node in your program, use package agent.
 package copies
 
 import (
@@ -21,13 +21,16 @@ type Service struct {
 	port      *transport.Mux
 	consensus *consensus.Runtime
 	member    *membership.Member
-	last      seen // used by Tasks
+	last      tasksBasis // used by Tasks
 	sizes     *sizes
 }
 
 // New returns the service for a node.
 func New(node placement.NodeID, port *transport.Mux, consensus *consensus.Runtime, member *membership.Member) *Service {
-	return &Service{node: node, port: port, consensus: consensus, member: member, sizes: &sizes{told: map[placement.ChainID]placement.ReportItem{}}}
+	return &Service{
+		node: node, port: port, consensus: consensus, member: member,
+		sizes: &sizes{reported: map[placement.ChainID]placement.ReportItem{}},
+	}
 }
 
 // propose commits an operation that a node requests. Only the leader can do this.

@@ -79,13 +79,13 @@ func (d *Service) report(ctx context.Context, part placement.Report) (fsm.Result
 	return result, err
 }
 
-// Relay commits a report from an external runner about this node's copies. Each part of a
-// long report may wait up to timeout for a leader and the commit. A part with an unknown
-// outcome is sent again, which is safe because of the epochs.
+// Relay commits a report from an external runner about this node's copies. Each part of a long report may wait up
+// to timeout for a leader and the commit. A part with an unknown outcome is sent again. That is safe, because each
+// item names the epoch of its copy, and so cannot affect a newer copy.
 func (d *Service) Relay(ctx context.Context, report placement.Report, timeout time.Duration) (fsm.Result, error) {
 	report.Node = d.node
 	view := d.consensus.View()
-	report, needless := d.sizes.damp(view, report)
+	report, needless := d.sizes.filterReport(view, report)
 	if needless {
 		return fsm.Result{Revision: view.Revision}, nil
 	}

@@ -13,19 +13,19 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// A copy without content may grow all the time. Its size is committed only when it has changed by
+// The copy of a chain without content may grow all the time. Its size is committed only when it has changed by
 // 1/sizeStep, so a copy that doubles costs at most 36 items in the log, however often it is reported.
 const (
 	sizeStep  = 50
-	sizeEvery = 5 * time.Second // minimum between two reports of what ReportSize was told
+	sizeEvery = 5 * time.Second // minimum time between two reports of SendSizes
 )
 
-// sizes are those that ReportSize was told, kept as long as their copies.
+// sizes remembers the sizes that were passed to ReportSize, for as long as their copies exist.
 type sizes struct {
-	added wait.Notifier // a chain is new in told
-	mu    sync.Mutex
-	told  map[placement.ChainID]placement.ReportItem
-	// noSpace is the flag of the runner's last report. Every report must repeat it.
+	added    wait.Notifier // notified when a chain is first reported
+	mu       sync.Mutex
+	reported map[placement.ChainID]placement.ReportItem
+	// noSpace is the NoSpace flag of the runner's last report. Reports of sizes must repeat it, or they would clear it.
 	noSpace atomic.Bool
 }
 
@@ -37,20 +37,22 @@ func (d *Service) ReportSize(chain placement.ChainID, bytes int64) {
 		return
 	}
 	d.sizes.mu.Lock()
-	_, known := d.sizes.told[chain]
-	d.sizes.told[chain] = placement.ReportItem{Chain: chain, Epoch: h.Epoch, Phase: placement.ReportReady, SizeBytes: bytes}
+	_, known := d.sizes.reported[chain]
+	d.sizes.reported[chain] = placement.ReportItem{
+		Chain: chain, Epoch: h.Epoch, Phase: placement.ReportReady, SizeBytes: bytes,
+	}
 	d.sizes.mu.Unlock()
 	if !known {
 		d.sizes.added.Notify()
 	}
 }
 
-// SendSizes commits what ReportSize was told, until ctx ends. It compares with the state each time,
-// so a report that fails is repeated.
+// SendSizes commits the sizes that were passed to ReportSize, until ctx ends. It compares them with the state each
+// time, so a report that fails is repeated.
 func (d *Service) SendSizes(ctx context.Context) error {
 	for ctx.Err() == nil {
 		added, view := d.sizes.added.Next(), d.consensus.View()
-		items, idle := d.sizes.due(view, d.node)
+		items, idle := d.sizes.changedSizes(view, d.node)
 		if idle {
 			select {
 			case <-added:
@@ -58,7 +60,7 @@ func (d *Service) SendSizes(ctx context.Context) error {
 			}
 			continue
 		}
-		// The inventory comes first, and has set noSpace.
+		// Wait until the runner's first full report, the inventory, is committed. Before that, noSpace is not known.
 		if n := view.Node(d.node); len(items) > 0 && n != nil && n.Inventoried && n.Incarnation == d.member.Incarnation() {
 			d.sendSizes(ctx, placement.Report{Node: d.node, Lineage: view.Lineage, Incarnation: n.Incarnation, Revision: view.Revision, Items: items})
 		}
@@ -67,7 +69,8 @@ func (d *Service) SendSizes(ctx context.Context) error {
 	return nil
 }
 
-// sendSizes sends r, and again if it may have undone a newer noSpace of the runner.
+// sendSizes sends a report of sizes. If the runner has changed its NoSpace flag meanwhile, the report may have
+// overwritten the new value, so it is sent again.
 func (d *Service) sendSizes(ctx context.Context, r placement.Report) {
 	for again := true; again; again = r.NoSpace != d.sizes.noSpace.Load() {
 		r.NoSpace = d.sizes.noSpace.Load()
@@ -75,30 +78,30 @@ func (d *Service) sendSizes(ctx context.Context, r placement.Report) {
 	}
 }
 
-// due forgets the copies that are gone, and returns the sizes that the state should learn. idle means
-// that no copy is left.
-func (s *sizes) due(v *fsm.View, node placement.NodeID) (items []placement.ReportItem, idle bool) {
+// changedSizes returns the sizes that differ enough from the state to be committed, and forgets the copies that
+// are gone. idle means that no copy is left.
+func (s *sizes) changedSizes(v *fsm.View, node placement.NodeID) (items []placement.ReportItem, idle bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for id, item := range s.told {
+	for id, item := range s.reported {
 		switch h := holderWithoutContent(v, id, node); {
 		case h == nil || h.Epoch != item.Epoch:
-			delete(s.told, id)
+			delete(s.reported, id)
 		case h.Phase == placement.Ready && isNewSize(v, h, item.SizeBytes):
 			items = append(items, item)
 		}
 	}
 	slices.SortFunc(items, func(a, b placement.ReportItem) int { return cmp.Compare(a.Chain, b.Chain) })
-	return items, len(s.told) == 0
+	return items, len(s.reported) == 0
 }
 
-// damp returns a runner's report with the sizes that ReportSize was told, and without the items that
-// would only change the size of a copy a little. needless means that the rest need not be sent.
-func (s *sizes) damp(v *fsm.View, r placement.Report) (rest placement.Report, needless bool) {
+// filterReport returns a runner's report with the sizes from ReportSize filled in, and without the items that
+// would only change the size of a copy a little. needless means that nothing worth sending is left.
+func (s *sizes) filterReport(v *fsm.View, r placement.Report) (rest placement.Report, needless bool) {
 	s.noSpace.Store(r.NoSpace)
 	n := v.Node(r.Node)
 	if n == nil || n.Incarnation != r.Incarnation || v.Lineage != r.Lineage {
-		return r, false // the leader decides whether it is outdated
+		return r, false // the leader decides whether the report is outdated
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -106,7 +109,7 @@ func (s *sizes) damp(v *fsm.View, r placement.Report) (rest placement.Report, ne
 	rest.Items = make([]placement.ReportItem, 0, len(r.Items))
 	for _, item := range r.Items {
 		if item.Phase == placement.ReportReady && item.SHA256 == "" {
-			if told, ok := s.told[item.Chain]; ok && told.Epoch == item.Epoch {
+			if told, ok := s.reported[item.Chain]; ok && told.Epoch == item.Epoch {
 				item.SizeBytes = told.SizeBytes
 			}
 			h := holderWithoutContent(v, item.Chain, r.Node)

@@ -16,8 +16,8 @@ import (
 // does not make every node walk its copies for each entry.
 const tasksGap = 20 * time.Millisecond
 
-// seen records what the last tasks were based on.
-type seen struct {
+// tasksBasis records the inputs from which the node's tasks were last computed.
+type tasksBasis struct {
 	view   *fsm.View
 	own    placement.Incarnation
 	member bool // whether the state included this process
@@ -28,7 +28,7 @@ type seen struct {
 // process learns its incarnation, which may be later than the view does.
 func (d *Service) Tasks(ctx context.Context, after uint64) (placement.Tasks, error) {
 	for {
-		enrolled := d.member.Enrolled() // must come before reading the incarnation
+		registered := d.member.Enrolled() // must come before reading the incarnation
 		view, own := d.consensus.View(), d.member.Incarnation()
 		if view.Index > 0 && view.Index >= after {
 			if tasks, ok := d.changedTasks(view, own, after == 0); ok {
@@ -38,7 +38,7 @@ func (d *Service) Tasks(ctx context.Context, after uint64) (placement.Tasks, err
 		select {
 		case <-ctx.Done():
 			return placement.Tasks{}, ctx.Err()
-		case <-enrolled:
+		case <-registered:
 		case <-view.Next():
 			if !wait.Sleep(ctx, tasksGap) {
 				return placement.Tasks{}, ctx.Err()
@@ -51,7 +51,7 @@ func (d *Service) Tasks(ctx context.Context, after uint64) (placement.Tasks, err
 // list is empty until the local view includes this process.
 func (d *Service) changedTasks(view *fsm.View, own placement.Incarnation, first bool) (placement.Tasks, bool) {
 	node := view.Node(d.node)
-	last, now := d.last, seen{view, own, own != 0 && node != nil && node.Incarnation == own}
+	last, now := d.last, tasksBasis{view, own, own != 0 && node != nil && node.Incarnation == own}
 	d.last = now
 	all := first || last.view == nil || own != last.own || now.member != last.member || view.Lineage != last.view.Lineage
 	if !now.member {
@@ -85,18 +85,18 @@ func changes(node placement.NodeID, old, now *fsm.View) (chains []placement.Chai
 			case found[id] || c.Pool != "": // a chain of a pool has no copies
 			case now.Holds(node, id) || old.Holds(node, id) || now.Keeps(node, id) || old.Keeps(node, id):
 				found[id] = true
-			default: // an unlisted copy may have become superfluous
+			default: // a copy on disk that the chain does not list may no longer be needed
 				self = self || now.HasUnlisted(node, id)
 			}
 		case fsm.ChangeNode:
 			id := placement.NodeID(c.ID)
 			self = self || id == node
 			if !sources[id] && !sameSource(old.Node(id), now.Node(id)) {
-				sources[id], self = true, true // unlisted copies depend on it, too
+				sources[id], self = true, true // the other node's state also affects copies that no chain lists
 				all = !addShared(found, now, node, id)
 			}
 		case fsm.ChangeConfig:
-			all = true // affects drop grace and write copies
+			all = true // settings, such as the grace period before a drop, affect all tasks
 		default: // decisions and moves also change their chain
 		}
 		return !all
@@ -107,8 +107,8 @@ func changes(node placement.NodeID, old, now *fsm.View) (chains []placement.Chai
 	return slices.Sorted(maps.Keys(found)), self, true
 }
 
-// addShared adds the chains that both node and other hold. It reports false once they are more than a
-// quarter of those on node, because then its whole list is cheaper.
+// addShared adds to found the chains that both nodes hold. It gives up and returns false once found has more than
+// a quarter of the first node's chains, because listing all its tasks is then cheaper.
 func addShared(found map[placement.ChainID]bool, view *fsm.View, node, other placement.NodeID) bool {
 	own, ok := view.Held.Get(node)
 	theirs, theyHold := view.Held.Get(other)
@@ -129,7 +129,8 @@ func addShared(found map[placement.ChainID]bool, view *fsm.View, node, other pla
 	return ok
 }
 
-// sameSource reports whether copies on a node can still be read in the same way.
+// sameSource reports whether two versions of a node's record are equivalent as a source of copies: they have the
+// same addresses, and both or neither are alive.
 func sameSource(a, b *placement.Node) bool {
 	return a != nil && b != nil && (a.State == placement.NodeAlive) == (b.State == placement.NodeAlive) && a.Addresses == b.Addresses
 }
@@ -138,7 +139,7 @@ func sameSource(a, b *placement.Node) bool {
 // report.
 func (d *Service) Report(ctx context.Context, r placement.Report) error {
 	r.Node = d.node
-	r, needless := d.sizes.damp(d.consensus.View(), r)
+	r, needless := d.sizes.filterReport(d.consensus.View(), r)
 	if needless {
 		return nil
 	}

@@ -12,20 +12,24 @@ import (
 // (docs/internals/rules.md#s13).
 const clockStepMax = 2 * time.Second
 
-// clock is the leader's clock for cluster time. It starts at the time in the state. The
-// loop reads it at least twice a second. It is safe for concurrent use.
+// clock is the leader's source of cluster time. It starts where the previous leader's clock stopped (see
+// [Loop.resumeTime]), and advances with this process's monotonic clock. It is safe for concurrent use.
+//
+// The leader's loop reads the clock at least twice a second, so a much longer gap is taken for a pause of the
+// process. Suppose that n1 leads, and all machines are suspended for ten minutes. If n1 counted those minutes,
+// then leases and repair delays would end at once, before n2 and n3 had any chance to answer.
 type clock struct {
 	elapsed func() time.Duration // monotonic, with an arbitrary start
 
-	mu      sync.Mutex
-	now     placement.Time
-	last    time.Duration  // elapsed at the last reading
-	clamped placement.Time // when the clock last discarded time, or started
+	mu          sync.Mutex
+	now         placement.Time
+	lastElapsed time.Duration  // value of elapsed() when the clock was last read
+	steadySince placement.Time // when the clock started, or last skipped a pause
 }
 
 // newClock returns a clock that starts at now.
 func newClock(elapsed func() time.Duration, now placement.Time) *clock {
-	return &clock{elapsed: elapsed, now: now, last: elapsed(), clamped: now}
+	return &clock{elapsed: elapsed, now: now, lastElapsed: elapsed(), steadySince: now}
 }
 
 // read advances the clock and returns the time.
@@ -34,20 +38,20 @@ func (c *clock) read() placement.Time {
 	return now
 }
 
-// readSteady also returns when the clock last discarded time, or started. Failed probes from
-// before then are no evidence that a node was unreachable.
+// readSteady is like read, and also returns when the clock started or last skipped a pause. Probes that failed
+// before that time are no evidence that a node was unreachable.
 func (c *clock) readSteady() (now, steady placement.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	at := c.elapsed()
-	step := max(at-c.last, 0)
-	c.last = at
+	step := max(at-c.lastElapsed, 0)
+	c.lastElapsed = at
 	if step > clockStepMax {
 		step = clockStepMax
-		c.clamped = c.now + placement.Time(step)
+		c.steadySince = c.now + placement.Time(step)
 	}
 	c.now += placement.Time(step)
-	return c.now, c.clamped
+	return c.now, c.steadySince
 }
 
 // Now returns the cluster time by the leader's clock, or Never if this node does not lead. The time
@@ -59,5 +63,5 @@ func (l *Loop) Now() placement.Time {
 	}
 	t.clock.mu.Lock()
 	defer t.clock.mu.Unlock()
-	return t.clock.now // read would hide from the loop that it has stood still
+	return t.clock.now // not clock.read: advancing the clock here would hide a stall of the loop
 }

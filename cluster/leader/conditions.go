@@ -14,7 +14,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
-// reportConditions logs the conditions that some operations begin or end.
+// reportConditions logs each node condition that the operations set or clear.
 func (t *leadership) reportConditions(ops []fsm.Op) {
 	for _, op := range ops {
 		switch c, ok := op.Body.(*fsm.SetCondition); {
@@ -27,8 +27,8 @@ func (t *leadership) reportConditions(ops []fsm.Op) {
 	}
 }
 
-// probeFailure returns why a probe of the node at addr failed, for an operator. replied reports whether the node
-// itself said so.
+// probeFailure describes for an operator why a probe of the node at addr failed. replied is true if the node was
+// reached, and answered with an error.
 func probeFailure(addr string, err error) (why string, replied bool) {
 	if answer, ok := errors.AsType[*transport.RPCError](err); ok {
 		return answer.Detail, true
@@ -42,8 +42,8 @@ func probeFailure(addr string, err error) (why string, replied bool) {
 	return fmt.Sprintf("the leader cannot reach it at %s: %s", addr, plainCause(addr, err)), false
 }
 
-// plainCause returns why a call to addr failed, without the address and the names of system calls. Where a seed
-// can fail in the same way, the words are those for a seed.
+// plainCause returns why a call to addr failed, without the address and the names of system calls. For errors that
+// can also occur while joining through a seed, it uses the wording of package seeds.
 func plainCause(addr string, err error) string {
 	if errors.Is(err, syscall.ECONNREFUSED) {
 		answer, _ := seeds.Refused.Words()

@@ -15,7 +15,7 @@ import (
 type evidence struct{ *leadership }
 
 func (e evidence) Facts() placement.Facts     { return e.Config.Facts() }
-func (e evidence) CutOff(view *fsm.View) bool { return e.examiner.CutOff(view) }
+func (e evidence) CutOff(view *fsm.View) bool { return e.slowDetector.CutOff(view) }
 
 func (e evidence) Gossiping() map[string]bool {
 	alive := map[string]bool{}
@@ -28,10 +28,10 @@ func (e evidence) Gossiping() map[string]bool {
 }
 
 func (e evidence) Standings(view *placement.View) placement.Standings {
-	if e.standings.Empty() {
+	if e.replicaStatus.Empty() {
 		return nil
 	}
-	return e.standings.In(view)
+	return e.replicaStatus.In(view)
 }
 
 // Measured stores the loads of chains on a node, and returns the leader's term.
@@ -47,26 +47,27 @@ func (l *Loop) Measured(node placement.NodeID, measured map[placement.ChainID]in
 	return t.term.Number, nil
 }
 
-// Hear stores the standings of a node's copies.
+// Hear stores the status reports ("standings") that a node sends about its database replicas, and wakes the
+// leader's loop if they contain news.
 func (l *Loop) Hear(r standings.Request) (standings.Answer, error) {
 	t := l.current.Load()
 	if t == nil {
 		return standings.Answer{}, errors.New("this node does not lead")
 	}
-	answer, news, err := t.standings.Hear(&t.Consensus.View().View, t.clock.read(), r)
+	answer, news, err := t.replicaStatus.Hear(&t.Consensus.View().View, t.clock.read(), r)
 	if news {
 		select {
-		case t.standingsChanged <- struct{}{}:
+		case t.replicaStatusChanged <- struct{}{}:
 		default:
 		}
 	}
 	return answer, err
 }
 
-// Standings returns the standings in the present state, or nil if this node does not lead.
+// Standings returns the replicas' status reports that apply to the current state, or nil if this node does not lead.
 func (l *Loop) Standings() placement.Standings {
 	if t := l.current.Load(); t != nil {
-		return t.standings.In(&t.Consensus.View().View)
+		return t.replicaStatus.In(&t.Consensus.View().View)
 	}
 	return nil
 }
@@ -87,7 +88,7 @@ func (l *Loop) Input(view *fsm.View) scheduler.Input {
 		in.Now = max(t.clock.read(), view.Now)
 		in.Lag = t.leader.Lag(view, in.Now)
 		in.Unreplicated = t.leader.Unreplicated(view)
-		in.Pools = t.steward.Facts
+		in.Pools = t.poolManager.Facts
 	}
 	return in
 }

@@ -14,7 +14,7 @@ import (
 type heardClock struct {
 	mu      sync.Mutex
 	reading rpc.ClockReading
-	at      time.Duration // Config.Elapsed when it arrived
+	at      time.Duration // value of Config.Elapsed when the reading arrived
 }
 
 func (h *heardClock) get() (reading rpc.ClockReading, at time.Duration) {
@@ -23,7 +23,8 @@ func (h *heardClock) get() (reading rpc.ClockReading, at time.Duration) {
 	return h.reading, h.at
 }
 
-// ReadClock returns a reading for [Loop.HearClock]. It is zero if this node does not lead.
+// ReadClock returns a reading of the leader's clock, which a probe carries to [Loop.HearClock] on the probed node.
+// It returns the zero value if this node does not lead.
 func (l *Loop) ReadClock() rpc.ClockReading {
 	t := l.current.Load()
 	if t == nil {
@@ -35,7 +36,7 @@ func (l *Loop) ReadClock() rpc.ClockReading {
 // HearClock records a reading of a leader's clock, unless a newer one is known.
 func (l *Loop) HearClock(r rpc.ClockReading) {
 	l.contacts.add(r.Term, time.Now())
-	h := &l.heard
+	h := &l.heardClock
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	late := r.Term == h.reading.Term && r.Lineage == h.reading.Lineage && r.Now < h.reading.Now
@@ -50,18 +51,24 @@ func (l *Loop) HearClock(r rpc.ClockReading) {
 // for decisions. Without a leader it stands still, as all timers do.
 func (l *Loop) ClusterTime(view *fsm.View) placement.Time {
 	now := max(view.Now, l.Now())
-	r, at := l.heard.get()
+	r, at := l.heardClock.get()
 	if r.Term < view.Term || r.Lineage != view.Lineage {
 		return now
 	}
 	return max(now, r.Now.Add(min(l.cfg.Elapsed()-at, clockStepMax)))
 }
 
-// resumeTime returns the time at which a new leader's clock starts, given the whole log. A reading of
-// the leader that wrote the last entry is as good as a further entry. That of any other leader is
-// not: the clocks may have diverged, and a jump would shorten timers (docs/internals/rules.md#s13).
+// resumeTime returns the cluster time at which a new leader's clock starts. view must include all committed
+// entries. The time is that of the last entry, or a later reading from the term that wrote that entry.
+//
+// Suppose that n1 commits an eviction at time 100 with a cooldown of 60 s, probes n2 at 102, and dies. n2 starts
+// its clock at 102, however long the election took, and the cooldown still ends at 160. So a failover can prolong
+// a cooldown, but not shorten it.
+//
+// A reading from any other term is ignored. That term's clock may have been ahead of the one that stamped the last
+// entry, and a jump forward would shorten timers (docs/internals/rules.md#s13).
 func (l *Loop) resumeTime(view *fsm.View) placement.Time {
-	r, _ := l.heard.get()
+	r, _ := l.heardClock.get()
 	if r.Term != view.Term || r.Lineage != view.Lineage {
 		return view.Now
 	}

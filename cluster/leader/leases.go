@@ -9,15 +9,15 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// Lease is a renewed lease. It counts once the process has acted on the state at Index.
+// Lease is the leader's answer to a renewal. The process may rely on it only after acting on the state at Index.
 type Lease struct {
 	Lineage string
 	Index   uint64
 	TTL     time.Duration
 }
 
-// Renew renews the lease of a process. It records the time first, and answers once a
-// majority of the voters has confirmed, after a write to their disks, that this node leads.
+// Renew renews the lease of a process. It records the time of arrival, and answers once a majority of the voters
+// has written to disk and confirmed that this node still leads.
 func (l *Loop) Renew(ctx context.Context, asked lessor.Renewal) (Lease, error) {
 	t := l.current.Load()
 	if t == nil {
@@ -34,7 +34,7 @@ func (l *Loop) Renew(ctx context.Context, asked lessor.Renewal) (Lease, error) {
 	}
 	t.leader.Leases.Confirm(asked.Incarnation, arrived)
 	l.cfg.Metrics.LeasesRenewed.Add(1)
-	if asked.Stopping || view.OwnedOn("").Len() > 0 { // it hands over, or is a new candidate for vacant chains
+	if asked.Stopping || view.OwnedOn("").Len() > 0 { // wake the loop, to hand chains over or to grant vacant ones
 		select {
 		case t.observationsChanged <- struct{}{}:
 		default:
@@ -51,8 +51,8 @@ func (l *Loop) LastRenewal(n *placement.Node) lessor.Renewal {
 	return lessor.Renewal{}
 }
 
-// Supersede stops renewals of a node's earlier process before a newer one is announced. The
-// returned function must be called with whether the outcome is known.
+// Supersede blocks the lease renewals of a node's current process, before a newer process is registered.
+// Afterwards the caller must call decided, with true if the outcome of that proposal is known.
 func (l *Loop) Supersede(node placement.NodeID) (decided func(bool)) {
 	t := l.current.Load()
 	if t == nil {

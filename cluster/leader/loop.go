@@ -25,19 +25,19 @@ import (
 	"github.com/holdfast-cluster/holdfast/scheduler"
 )
 
-// Times of the loop.
+// Timeouts and pauses of the leader's loop.
 const (
 	proposeTimeout = 10 * time.Second
 	proposeRetry   = 100 * time.Millisecond
-	passGap        = 5 * time.Millisecond // minimum between two passes, because a busy log wakes the leader all the time
-	passGapMax     = 50 * time.Millisecond
-	idleShare      = 20 // idle passes use at most 1/idleShare of the time
+	roundGap       = 5 * time.Millisecond // minimum pause between two rounds; a busy log wakes the loop constantly
+	roundGapMax    = 50 * time.Millisecond
+	idleGapFactor  = 20 // an idle round is followed by a pause this many times as long, up to roundGapMax
 )
 
 // Consensus is the part of the raft runtime that the loop uses besides the term.
 type Consensus interface {
 	View() *fsm.View
-	Instance() string // of this node
+	Instance() string // this node's raft server id
 	AddressOf(instance string) string
 }
 
@@ -54,12 +54,11 @@ type Config struct {
 	Gossip    Gossip
 	// Founders is how many servers bootstrapped the cluster; 0 = unknown.
 	Founders int
-	// Genesis returns the first operation of a new cluster once this node knows the
-	// cluster's id.
+	// Genesis returns the operation for the first entry of a new cluster. It waits until this node knows the cluster's id.
 	Genesis func(ctx context.Context) fsm.Op
 	// Probe asks a node's process whether it can work and returns its last log index.
 	Probe func(ctx context.Context, node *placement.Node) (index uint64, err error)
-	// Echo asks a node, which may be this one, how it fares. nil = nobody is found to be slow.
+	// Echo sends a link probe to a node, which may be this one. If nil, slow nodes are not detected.
 	Echo func(ctx context.Context, instance string, request rpc.EchoRequest) (rpc.EchoAnswer, error)
 	// Lag returns how late this node's timers have fired in the last seconds. nil = never late.
 	Lag func() time.Duration
@@ -67,8 +66,8 @@ type Config struct {
 	Contact func(ctx context.Context, instance string, request rpc.ContactRequest) (rpc.ContactAnswer, error)
 	// Ping reports whether a node answers a gossip packet.
 	Ping func(ctx context.Context, node, address string) bool
-	// CheckService has one node make the health check of another's service. An error means that the
-	// check was not made. nil = services are not checked.
+	// CheckService asks one node (from) to run the health check of the service on another (of). An error means that
+	// the check did not run. If nil, services are not checked.
 	CheckService func(ctx context.Context, from, of *placement.Node, check string) (failure string, err error)
 	// Facts returns the telemetry of all nodes. While nothing changes, it returns the
 	// same table.
@@ -79,18 +78,18 @@ type Config struct {
 	Logger   hclog.Logger
 }
 
-// Loop leads the terms of one node.
+// Loop does the leader's work in each term that this node wins. A node has one Loop for its whole life.
 type Loop struct {
-	cfg     Config
-	current atomic.Pointer[leadership] // nil while this node does not lead
-	guessed time.Time                  // when it last handed over without knowing a fit successor
-	heard   heardClock
-	namer   guard.Namer
+	cfg             Config
+	current         atomic.Pointer[leadership] // nil while this node does not lead
+	blindHandOverAt time.Time                  // when this node last handed over without knowing a healthy successor
+	heardClock      heardClock
+	scorerNamer     guard.Namer
 
-	watchdog atomic.Pointer[watchdog] // of the last term that this node has led
+	watchdog atomic.Pointer[watchdog] // the watchdog of the last term that this node has led
 
-	contacts contacts
-	led      uint64 // the last term that this node has led
+	contacts    contacts
+	lastLedTerm uint64 // the last term that this node has led
 }
 
 // New returns a loop. It starts nothing.
@@ -106,24 +105,28 @@ type raftTerm interface {
 // leadership is the state of one term, from the barrier to the loss of leadership.
 type leadership struct {
 	*Config
-	term                *consensus.Term
-	raft                raftTerm // the same term
-	clock               *clock
-	lineage             string // of the state to which the clock belongs
-	leader              *reconcile.Leader
-	examiner            *verdict.Examiner
-	votes               *verdict.Voters // guarded by the term's lock
-	observationsChanged chan struct{}   // size 1: there are new observations
-	steward             leases.Steward
-	workersChanged      chan struct{} // size 1: another worker can get chains
-	standings           standings.Table
-	standingsChanged    chan struct{} // size 1: they have news
-	watchdog            *watchdog
-	scorer              userScorer
-	ownerTimes          ownerTimes // belongs to the goroutine of the passes
+	term                 *consensus.Term
+	raft                 raftTerm // term again, as an interface that tests can replace
+	clock                *clock
+	lineage              string // the state's lineage at the start of the term; sent with clock readings
+	leader               *reconcile.Leader
+	slowDetector         *verdict.Examiner
+	voterPlanner         *verdict.Voters // guarded by the term's lock
+	observationsChanged  chan struct{}   // size 1: there are new observations
+	poolManager          leases.Steward
+	workersChanged       chan struct{} // size 1: another worker can get chains
+	replicaStatus        standings.Table
+	replicaStatusChanged chan struct{} // size 1: a replica's status report has changed
+	watchdog             *watchdog
+	scorer               userScorer
+	ownerTimes           ownerTimes // used only by the goroutine that runs the rounds
 }
 
 // Lead leads one term, from the election to its end. The consensus runtime calls it.
+//
+// The order of the first steps matters. The barrier applies all entries of earlier terms, so the clock can
+// continue from their last time, and the scheduler sees every cooldown that they started. Lead then commits a
+// first entry. Only after that does the node serve requests as the leader and start its loops.
 func (l *Loop) Lead(ctx context.Context, term *consensus.Term) {
 	l.cfg.Metrics.Elections.Add(1)
 	l.cfg.Metrics.FirstDecisionSeconds.Set(math.NaN()) // do not show the value of an earlier term
@@ -132,47 +135,47 @@ func (l *Loop) Lead(ctx context.Context, term *consensus.Term) {
 	}
 	t := &leadership{
 		Config: &l.cfg, term: term, raft: term,
-		clock:               newClock(l.cfg.Elapsed, l.resumeTime(l.cfg.Consensus.View())),
-		observationsChanged: make(chan struct{}, 1),
-		workersChanged:      make(chan struct{}, 1),
-		standingsChanged:    make(chan struct{}, 1),
-		watchdog:            new(watchdog),
+		clock:                newClock(l.cfg.Elapsed, l.resumeTime(l.cfg.Consensus.View())),
+		observationsChanged:  make(chan struct{}, 1),
+		workersChanged:       make(chan struct{}, 1),
+		replicaStatusChanged: make(chan struct{}, 1),
+		watchdog:             new(watchdog),
 	}
-	t.steward = t.newSteward()
+	t.poolManager = t.newPoolManager()
 	t.watchScorer()
 	ctx, cancel := context.WithCancel(ctx)
 	defer term.Start(ctx, t.clock.read)()
-	defer cancel() // before the wait, which would otherwise hold a panic back for ever
+	defer cancel() // runs before the deferred wait above, which would otherwise block forever after a panic
 	if !t.commitFirstEntry(ctx) {
 		return
 	}
 	t.leader = t.newLeader()
-	t.examiner = t.newExaminer(&l.guessed)
-	t.votes = t.newVoters()
+	t.slowDetector = t.newSlowDetector(&l.blindHandOverAt)
+	t.voterPlanner = t.newVoters()
 	if term.HadOneVoter() {
-		t.votes.ReturnToOne()
+		t.voterPlanner.ReturnToOne()
 	}
 	t.lineage = t.Consensus.View().Lineage
 	t.Logger.Info("became leader", "term", term.Number, "after", time.Since(term.Elected),
-		"scorer", l.namer.Name(t.Registry))
+		"scorer", l.scorerNamer.Name(t.Registry))
 	l.watchdog.Store(t.watchdog)
 	l.current.Store(t)
 	withdraw := term.Serve()
 	var parts sync.WaitGroup
-	if t.Contact != nil && l.led != term.Number && t.Consensus.View().FeatureLevel >= fsm.OutageLevel {
-		parts.Go(func() { t.recordOutage(ctx, l.contacts.before(term.Number)) })
+	if t.Contact != nil && l.lastLedTerm != term.Number && t.Consensus.View().FeatureLevel >= fsm.OutageLevel {
+		parts.Go(func() { t.recordOutage(ctx, l.contacts.lastBeforeTerm(term.Number)) })
 	}
-	l.led = term.Number
+	l.lastLedTerm = term.Number
 	parts.Go(func() { t.probe(ctx) })
 	parts.Go(func() { t.runPools(ctx) })
 	parts.Go(func() { t.planWithScores(ctx) })
 	parts.Go(func() { t.planWithoutScores(ctx) })
 	parts.Go(func() { t.checkServices(ctx) })
-	parts.Go(func() { t.keepVoters(ctx) })
+	parts.Go(func() { t.reconcileVoters(ctx) })
 	parts.Go(func() { term.TuneHeartbeat(ctx) })
 	parts.Go(func() { term.WatchLog(ctx) })
 	if t.Echo != nil {
-		parts.Go(func() { t.examine(ctx) })
+		parts.Go(func() { t.detectSlowNodes(ctx) })
 	}
 	parts.Go(func() { t.run(ctx) })
 	ended := make(chan struct{})
@@ -187,12 +190,12 @@ func (l *Loop) Lead(ctx context.Context, term *consensus.Term) {
 	t.watch(ctx, ended)
 }
 
-// commitFirstEntry commits the first entry of the term, which advances cluster time. In a
-// new cluster, it includes the genesis operation.
+// commitFirstEntry commits the first entry of the term, which advances cluster time. In a new cluster, that entry
+// also initializes the state. It retries until it succeeds, and returns false if ctx ends first.
 func (t *leadership) commitFirstEntry(ctx context.Context) bool {
-	genesis := t.Genesis(ctx)
+	initialOp := t.Genesis(ctx)
 	for ctx.Err() == nil {
-		ops := verdict.FirstEntry(t.Node, t.Consensus.View(), genesis)
+		ops := verdict.FirstEntry(t.Node, t.Consensus.View(), initialOp)
 		results, err := t.propose(ctx, "first entry of the term", consensus.Fence{}, ops...)
 		if err == nil && (len(results) == 0 || results[0].OK()) {
 			return true
@@ -205,8 +208,8 @@ func (t *leadership) commitFirstEntry(ctx context.Context) bool {
 	return false
 }
 
-// propose commits one entry, and is this package's only way into the log. It logs a failure, unless that is due to
-// the end of ctx. what names the entry in that line.
+// propose commits one entry. All proposals of this package go through it. Unless ctx has ended, it logs a failure,
+// and uses the parameter what to describe the entry.
 func (t *leadership) propose(ctx context.Context, what string, f consensus.Fence, ops ...fsm.Op) ([]fsm.Result, error) {
 	proposing, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()

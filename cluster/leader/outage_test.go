@@ -13,7 +13,7 @@ func TestLateProbeIsNoContact(t *testing.T) {
 			c.add(5, time.Unix(s, 0))
 		}
 		c.add(6, time.Unix(65, 0))
-		if got := c.before(6).Unix(); got != want {
+		if got := c.lastBeforeTerm(6).Unix(); got != want {
 			t.Errorf("probes at %v: the last contact is at %d, want %d", seconds, got, want)
 		}
 	}

@@ -8,24 +8,24 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// ownerTimes observes in the committed state how long chains are without an owner, and how long
-// hand-overs take. It sees what ends during one term, and nothing of pools.
+// ownerTimes feeds two metrics from the committed state: how long chains are without an owner, and how long
+// hand-overs take. It measures those that end during this term, and ignores the chains of pools.
 type ownerTimes struct {
-	seen  *fsm.View
-	asked map[placement.ChainID]placement.Time // when the hand-overs that have not ended were requested
+	lastView       *fsm.View
+	handOverStarts map[placement.ChainID]placement.Time // when each unfinished hand-over was requested
 }
 
-// observe adds what has happened since the last call.
+// observe updates the metrics with the changes of owners since the last call.
 func (o *ownerTimes) observe(view *fsm.View, m *metrics.Metrics) {
-	old := o.seen
-	if o.seen = view; old == nil {
-		o.asked = map[placement.ChainID]placement.Time{}
+	old := o.lastView
+	if o.lastView = view; old == nil {
+		o.handOverStarts = map[placement.ChainID]placement.Time{}
 		return
 	}
 	if !old.NodesOwn() && !view.NodesOwn() {
 		return
 	}
-	lost := map[placement.ChainID]placement.Time{} // since the last call
+	lost := map[placement.ChainID]placement.Time{} // when chains lost their owners, since the last call
 	view.ChangedSince(old.Revision, func(c fsm.Change) bool {
 		if c.Kind != fsm.ChangeDecision {
 			return true
@@ -40,10 +40,10 @@ func (o *ownerTimes) observe(view *fsm.View, m *metrics.Metrics) {
 		chain := r.Decision.Chain
 		switch r.Decision.Kind {
 		case placement.KindHandOver:
-			o.asked[chain] = r.At
+			o.handOverStarts[chain] = r.At
 		case placement.KindRelease, placement.KindExpire:
-			if lost[chain] = r.At; view.Owner(chain) == nil { // it needs no other owner
-				delete(o.asked, chain)
+			if lost[chain] = r.At; view.Owner(chain) == nil { // the chain no longer needs an owner
+				delete(o.handOverStarts, chain)
 			}
 		case placement.KindGrant:
 			since, known := lost[chain]
@@ -53,9 +53,9 @@ func (o *ownerTimes) observe(view *fsm.View, m *metrics.Metrics) {
 			if known {
 				m.VacantSeconds.Observe(r.At.Sub(since).Seconds())
 			}
-			if asked, planned := o.asked[chain]; planned {
+			if asked, planned := o.handOverStarts[chain]; planned {
 				m.HandoverSeconds.Observe(r.At.Sub(asked).Seconds())
-				delete(o.asked, chain)
+				delete(o.handOverStarts, chain)
 			}
 		default:
 		}

@@ -49,8 +49,8 @@ func (t *leadership) probe(ctx context.Context) {
 	p.inFlight.Wait()
 }
 
-// start probes one node, unless a probe of it is in progress. There is no other limit, because the probes of silent
-// nodes would use it up, and delay those of all others.
+// start probes a node in the background, unless that node's last probe is still running. The number of concurrent
+// probes has no limit: silent nodes would occupy all slots, and delay the probes of healthy nodes.
 func (p *prober) start(ctx context.Context, n *placement.Node) {
 	p.mu.Lock()
 	inProgress := p.probing[n.ID]
@@ -88,8 +88,8 @@ func (t *leadership) probeNode(ctx context.Context, n *placement.Node) {
 		}
 	}
 	t.Metrics.Probe(err == nil)
-	// Another success of a healthy node is no news. The leader's own probe stands for all of those,
-	// so that a round causes one pass, and not one for each node.
+	// A repeated success of a healthy node changes nothing, so do not wake the loop. The leader's probe of itself
+	// does wake it, so that probing a healthy cluster causes one round instead of one per node.
 	if n.ID != t.Node && n.State == placement.NodeAlive && t.leader.Probes.Of(n).Successes > 1 {
 		return
 	}

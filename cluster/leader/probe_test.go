@@ -41,7 +41,7 @@ func TestSlowServicesDelayNoCheck(t *testing.T) {
 		}
 		term := &leadership{Config: &Config{CheckService: slow}}
 		began := time.Now()
-		term.checkRound(t.Context(), fsm.New().View(), checks)
+		term.runHealthChecks(t.Context(), fsm.New().View(), checks)
 		if took := time.Since(began); took != time.Second {
 			t.Errorf("the round took %v, want 1s", took)
 		}

@@ -35,7 +35,7 @@ func (l *Loop) TakeVote(ctx context.Context, node *placement.Node) error {
 	if node.Instance == t.Consensus.Instance() {
 		return t.transferForRemoval(ctx, node)
 	}
-	if err := t.term.CheckRemoval(ctx, id); err != nil { // the state may be late
+	if err := t.term.CheckRemoval(ctx, id); err != nil { // ask the voters too: the state may list a dead one as alive
 		return err
 	}
 	t.Logger.Info("changing the raft configuration", "action", voters.Demote, "instance", id, "reason", "an operator removes it")
@@ -70,7 +70,7 @@ func (t *leadership) checkRemaining(node *placement.Node, servers []raft.Server)
 func (t *leadership) transferForRemoval(ctx context.Context, self *placement.Node) error {
 	to, ok := voters.Successor(t.newVoters().Input(t.Consensus.View(), t.servers(), t.clock.read()))
 	switch {
-	case !ok && !t.probedAll():
+	case !ok && !t.hasProbedAll():
 		return &rpc.NotLeaderError{} // the caller tries again
 	case !ok:
 		return &rpc.RefusedError{Code: placement.NoQuorum, Detail: fmt.Sprintf(
@@ -90,8 +90,8 @@ func (t *leadership) transferForRemoval(ctx context.Context, self *placement.Nod
 	return &rpc.NotLeaderError{}
 }
 
-// probedAll reports whether this leader has probed the present process of every live node.
-func (t *leadership) probedAll() bool {
+// hasProbedAll reports whether this leader has probed the present process of every live node.
+func (t *leadership) hasProbedAll() bool {
 	all := true
 	t.Consensus.View().Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
 		all = n.State != placement.NodeAlive || t.leader.Probes.Of(n).Seen

@@ -14,20 +14,20 @@ import (
 	"github.com/holdfast-cluster/holdfast/scheduler"
 )
 
-// This file runs the scheduler with a user's scorer, apart from the passes that detect failures and choose owners
-// (docs/internals/rules.md#s37).
+// This file runs the scheduler with a user's scorer. Such a scorer may hang or panic, so it runs on goroutines of
+// its own, where it cannot delay the rounds that detect failures and choose owners (docs/internals/rules.md#s37).
 
-// hangAfter is how long the leader waits for one call of the scorer before it asks again.
-const hangAfter = 10 * time.Second
+// scorerCallTimeout is how long the leader waits for one call of the scorer before it asks again.
+const scorerCallTimeout = 10 * time.Second
 
 // userScorer is what a term knows about a user's scorer.
 type userScorer struct {
 	log     guard.Log
-	guard   guard.Guard // of the plans for copies
+	guard   guard.Guard // supervises the scorer in the passes that place copies
 	holders scoring.Holders
 }
 
-// watchScorer prepares the term for users' scorers.
+// watchScorer sets up the guard for a user's scorer, and sends the scorer's faults to the logger and the metrics.
 func (t *leadership) watchScorer() {
 	s := &t.scorer
 	s.guard.Log = &s.log
@@ -45,9 +45,10 @@ func (t *leadership) watchScorer() {
 	}
 }
 
-// watched returns in with the installed scorer, and a new watch if that is a user's.
-func (t *leadership) watched(in scheduler.Input) scheduler.Input {
-	install := t.Registry.Installs() // first, so that a scorer is never blamed for the calls of the one before
+// withWatchedScorer returns the input with the installed scorer. For a user's scorer, it adds a new
+// [scoring.Watch], which records the scorer's faults.
+func (t *leadership) withWatchedScorer(in scheduler.Input) scheduler.Input {
+	install := t.Registry.Installs() // read first, so that a new scorer is never blamed for its predecessor's calls
 	in.Scorer = t.Registry.Current()
 	if guard.Needed(in.Scorer) {
 		in.Watch = &scoring.Watch{Install: install, Repeats: true, Paused: t.scorer.log.Report(install).Paused}
@@ -78,12 +79,12 @@ func (t *leadership) planWithScores(ctx context.Context) {
 	planner := scheduler.NewPlanner()
 	progress := &t.watchdog.scored
 	progress.wait()
-	patience := guard.Patience{Call: hangAfter, Alive: progress.step}
+	patience := guard.Patience{Call: scorerCallTimeout, Alive: progress.step}
 	active := func() bool { return guard.Needed(t.Registry.Current()) }
 	t.keepPlanning(ctx, active, func(in scheduler.Input, changes scheduler.Changes) scheduler.Plan {
 		plan := scheduler.Plan{Next: in.Cursor}
 		again := true
-		if in = t.watched(in); in.Watch != nil {
+		if in = t.withWatchedScorer(in); in.Watch != nil {
 			in.Watch.Holders = map[placement.ChainID][]scoring.HolderScore{}
 			progress.step()
 			defer progress.wait()
@@ -92,7 +93,7 @@ func (t *leadership) planWithScores(ctx context.Context) {
 				again = in.Scorer.Traits().Volatile
 			})
 			if err != nil {
-				planner = scheduler.NewPlanner() // the call that hangs may still read the old one
+				planner = scheduler.NewPlanner() // a hung scorer call may still be using the old planner
 			} else {
 				t.scorer.holders.Remember(in.Watch, in.View)
 			}
@@ -104,14 +105,15 @@ func (t *leadership) planWithScores(ctx context.Context) {
 	})
 }
 
-// planWithoutScores commits repairs, drains and the like while a user's scorer is late, until ctx ends.
+// planWithoutScores takes over while a user's scorer does not answer in time. It plans with the built-in scorer,
+// so that repairs and drains continue. It runs until ctx ends.
 func (t *leadership) planWithoutScores(ctx context.Context) {
 	var planner *scheduler.Planner
 	var trouble error
 	active := func() bool {
 		trouble = t.scorer.guard.Trouble(t.Registry.Installs())
 		if trouble == nil {
-			planner = nil // its index takes memory
+			planner = nil // free the memory of the planner's index
 		}
 		return trouble != nil
 	}
@@ -119,15 +121,15 @@ func (t *leadership) planWithoutScores(ctx context.Context) {
 		if planner == nil {
 			planner = scheduler.NewPlanner()
 		}
-		if in = t.watched(in); in.Watch != nil {
+		if in = t.withWatchedScorer(in); in.Watch != nil {
 			t.scorer.guard.Without(ctx, in, trouble, func(in scheduler.Input) { plan = t.timedPlan(planner, in, changes) })
 		}
-		plan.Wake = reconcile.Earlier(plan.Wake, in.Now.Add(in.Config.TickInterval)) // Refuse may answer again
+		plan.Wake = reconcile.Earlier(plan.Wake, in.Now.Add(in.Config.TickInterval)) // retry: a hung Refuse may recover
 		return plan
 	})
 }
 
-// keepPlanning commits the results of plan while active returns true, until ctx ends.
+// keepPlanning calls the plan function and commits its decisions until ctx ends. It idles while active returns false.
 func (t *leadership) keepPlanning(ctx context.Context, active func() bool, plan reconcile.PlanFunc) {
 	planning := t.leader.NewPlanning(plan)
 	for ctx.Err() == nil {
@@ -138,11 +140,11 @@ func (t *leadership) keepPlanning(ctx context.Context, active func() bool, plan 
 		}
 		began := time.Now()
 		p := planning.Next()
-		gap := passGap
+		gap := roundGap
 		if p != nil {
 			t.commitPlan(ctx, planning, p)
 		} else if !planning.More() {
-			gap = min(max(gap, idleShare*time.Since(began)), passGapMax)
+			gap = min(max(gap, idleGapFactor*time.Since(began)), roundGapMax)
 		}
 		wait.Sleep(ctx, gap)
 		if !planning.More() {
@@ -166,8 +168,8 @@ func (t *leadership) commitPlan(ctx context.Context, planning *reconcile.Plannin
 	}
 }
 
-// ownerScores implements [reconcile.Config].OwnerScores. It has the last answers of a user's scorer, so a vacant
-// chain never waits for one.
+// ownerScores implements [reconcile.Config].OwnerScores. For a user's scorer it returns cached scores, so that a
+// vacant chain never waits for the scorer.
 func (t *leadership) ownerScores(in scheduler.Input) (_ *placement.View, current bool) {
 	if !guard.Needed(in.Scorer) {
 		return scheduler.WithOwnerScores(in), true

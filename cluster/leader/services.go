@@ -20,8 +20,8 @@ const (
 	witnessTimeout = servicecheck.Timeout + time.Second
 )
 
-// checkServices has the services of all nodes checked in rounds until ctx ends, and commits
-// the verdicts (docs/internals/rules.md#o13).
+// checkServices periodically runs the health checks of the nodes' services, and commits the resulting node
+// conditions, until ctx ends (docs/internals/rules.md#o13).
 func (t *leadership) checkServices(ctx context.Context) {
 	if t.CheckService == nil {
 		return
@@ -31,22 +31,22 @@ func (t *leadership) checkServices(ctx context.Context) {
 		due := beat.Next(ctx, serviceEvery)
 		view := t.Consensus.View()
 		checks := services.Due(view)
-		t.checkRound(ctx, view, checks)
+		t.runHealthChecks(ctx, view, checks)
 		if ctx.Err() != nil {
 			return // the checks have failed because the term has ended
 		}
 		ops := services.Judge(view, checks)
 		t.reportConditions(ops)
-		for part := range slices.Chunk(ops, fsm.BatchOpsMax) { // together, so that no plan sees only some of them
-			_, _ = t.propose(ctx, "results of health checks", consensus.Fence{}, part...) // the next round tries again
+		for part := range slices.Chunk(ops, fsm.BatchOpsMax) { // in few entries, so that plans see the results together
+			_, _ = t.propose(ctx, "results of health checks", consensus.Fence{}, part...) // retried after the next checks
 		}
 		wait.Sleep(ctx, time.Until(due))
 	}
 }
 
-// checkRound fills in the results of the checks. They all run at once, so that many services that hang do not make
-// the round longer than one does.
-func (t *leadership) checkRound(ctx context.Context, view *fsm.View, checks []verdict.Check) {
+// runHealthChecks runs the checks and fills in their results. The checks run concurrently, so many hanging
+// services take no longer than one.
+func (t *leadership) runHealthChecks(ctx context.Context, view *fsm.View, checks []verdict.Check) {
 	var all sync.WaitGroup
 	for _, c := range checks {
 		all.Go(func() { t.askWitnesses(ctx, view, c) })
@@ -54,7 +54,8 @@ func (t *leadership) checkRound(ctx context.Context, view *fsm.View, checks []ve
 	all.Wait()
 }
 
-// askWitnesses has the witnesses of a check make it at the same time.
+// askWitnesses runs one health check from all its witnesses at once. A witness is a node that calls the service on
+// the leader's behalf.
 func (t *leadership) askWitnesses(ctx context.Context, view *fsm.View, c verdict.Check) {
 	ctx, cancel := context.WithTimeout(ctx, witnessTimeout)
 	defer cancel()

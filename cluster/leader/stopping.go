@@ -9,15 +9,16 @@ import (
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
-// Times for the vote of a node that stops.
+// Timing of the hand-over of a vote when a voter shuts down.
 const (
 	// StoppingTimeout limits the hand-over.
 	StoppingTimeout = 4 * time.Second
-	// standbyWait is how long the leader waits for a standby to be fit. A new leader must first probe it.
+	// standbyWait is how long the leader waits for a standby that can take the vote. A new leader knows of none until
+	// it has probed them.
 	standbyWait       = time.Second
 	standbyCheckEvery = 20 * time.Millisecond
-	// leadAtLeast gives the other voters time to tell a new leader that they stop, too. Without it, voters that
-	// stop together would pass leadership around, and none would hand over its vote.
+	// leadAtLeast is how long a new leader that is shutting down keeps leading, so that other voters can tell it that
+	// they are shutting down too. Otherwise they would pass leadership around, and none would hand over its vote.
 	leadAtLeast = 100 * time.Millisecond
 )
 
@@ -38,8 +39,8 @@ func (l *Loop) AnswerStopping(ctx context.Context, _ transport.Identity, req rpc
 		if err := t.term.Lock(ctx); err != nil {
 			return struct{}{}, err
 		}
-		t.votes.Stops(req.Incarnation, t.clock.read())
-		changes, again := t.votes.HandOver(t.Consensus.View(), t.servers(), req.Instance, t.clock.read())
+		t.voterPlanner.Stops(req.Incarnation, t.clock.read())
+		changes, again := t.voterPlanner.HandOver(t.Consensus.View(), t.servers(), req.Instance, t.clock.read())
 		changed := len(changes) > 0
 		for _, change := range changes {
 			changed = changed && t.tryChange(ctx, change)

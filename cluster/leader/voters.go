@@ -22,13 +22,13 @@ func (t *leadership) newVoters() *verdict.Voters {
 	return verdict.NewVoters(t.Consensus.Instance(), t.Founders, t.leader.Probes)
 }
 
-// keepVoters applies the voter plan to the raft configuration, one change at a time,
+// reconcileVoters applies the voter plan to the raft configuration, one change at a time,
 // until ctx ends.
-func (t *leadership) keepVoters(ctx context.Context) {
+func (t *leadership) reconcileVoters(ctx context.Context) {
 	for ctx.Err() == nil {
 		again := false
 		if t.term.Lock(ctx) == nil {
-			again = t.nextChange(ctx)
+			again = t.makeNextChange(ctx)
 			t.raiseLevel(ctx)
 			t.term.Unlock()
 		}
@@ -38,9 +38,10 @@ func (t *leadership) keepVoters(ctx context.Context) {
 	}
 }
 
-// nextChange makes the next change, if one is due, and reports whether it did. The caller must hold the term's lock.
-func (t *leadership) nextChange(ctx context.Context) bool {
-	change, ok := t.votes.Next(t.Consensus.View(), t.servers(), t.clock.read())
+// makeNextChange makes the next change, if one is due, and reports whether it did.
+// The caller must hold the term's lock.
+func (t *leadership) makeNextChange(ctx context.Context) bool {
+	change, ok := t.voterPlanner.Next(t.Consensus.View(), t.servers(), t.clock.read())
 	return ok && t.tryChange(ctx, change)
 }
 
@@ -51,7 +52,7 @@ func (t *leadership) tryChange(ctx context.Context, change voters.Change) bool {
 		if ctx.Err() == nil {
 			t.Logger.Warn("a change of the raft configuration failed", "action", change.Action, "instance", change.ID, "error", err)
 		}
-		t.votes.Failed(change, t.clock.read())
+		t.voterPlanner.Failed(change, t.clock.read())
 		return false
 	}
 	return true
@@ -77,7 +78,7 @@ func (t *leadership) makeChange(ctx context.Context, c voters.Change) error {
 	panic("leader: unknown action in the voter plan")
 }
 
-// voters returns the servers that vote, in a slice of its own.
+// voters returns the servers that vote. The caller may modify the slice.
 func (t *leadership) voters() []raft.Server {
 	standby := func(s raft.Server) bool { return s.Suffrage != raft.Voter }
 	return slices.DeleteFunc(slices.Clone(t.raft.Servers()), standby)

@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// Time must count less while the process waits for a processor, and not at all while a pass waits for a commit.
+// The watchdog must count time more slowly while the process is short of CPU, and not at all while
+// a round waits for a commit.
 func TestWatchCountsWorkingTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		lag := func() time.Duration { return 3 * starvedLag }
@@ -15,7 +16,7 @@ func TestWatchCountsWorkingTime(t *testing.T) {
 		term.watchdog.nodes.wait()
 		term.watchdog.pools.wait()
 		term.watchdog.scored.wait()
-		time.Sleep(time.Hour) // of simulated time, as below; a pass that waits never stalls
+		time.Sleep(time.Hour) // of simulated time, as below; a round that waits never stalls
 		term.watchdog.nodes.step()
 		time.Sleep(4*stallAfter - time.Second)
 		if why := term.watchdog.whyStalled(); why != "" {

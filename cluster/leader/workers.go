@@ -14,8 +14,8 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// newSteward returns the rules for pools of a term that begins.
-func (t *leadership) newSteward() leases.Steward {
+// newPoolManager returns the leader's pool manager for a new term.
+func (t *leadership) newPoolManager() leases.Steward {
 	return leases.New(leases.Config{
 		Actor:  fsm.NodeActor(t.Node),
 		View:   t.Consensus.View,
@@ -29,28 +29,28 @@ func (t *leadership) newSteward() leases.Steward {
 	})
 }
 
-// Sync answers a server's batch of requests of workers. It records their arrival, commits what they change,
-// and then confirms the term once (docs/internals/rules.md#w1). After an error, the server sends the
-// batch again.
+// Sync answers a batch of workers' requests that a server has forwarded. It records their arrival, commits what
+// they change, and confirms leadership once for the whole batch (docs/internals/rules.md#w1). After an error, the
+// server sends the batch again.
 func (l *Loop) Sync(ctx context.Context, batch sessions.Batch) (sessions.Answer, error) {
 	t := l.current.Load()
 	if t == nil {
 		return sessions.Answer{}, errors.New("this node does not lead")
 	}
-	round := t.steward.Record(batch)
-	// The round is unfenced, so that batches share entries.
+	round := t.poolManager.Record(batch)
+	// Propose without a fence, so that concurrent batches can share a log entry.
 	results, err := t.commitRound(ctx, "requests of workers", consensus.Fence{}, round)
-	if t.steward.Settle(round, results); err != nil {
+	if t.poolManager.Settle(round, results); err != nil {
 		return sessions.Answer{}, err
 	}
-	// A committed entry is the confirmation: a majority has written it in this term, after the arrival.
+	// A committed entry already confirms leadership: a majority wrote it in this term, after the requests arrived.
 	view := t.Consensus.View()
 	if len(results) == 0 {
 		if view, err = t.term.ConfirmOnDisk(ctx); err != nil {
 			return sessions.Answer{}, err
 		}
 	}
-	answer, wake := t.steward.Answer(round, view)
+	answer, wake := t.poolManager.Answer(round, view)
 	if wake {
 		t.wakePools()
 	}
@@ -64,7 +64,7 @@ func (l *Loop) Sync(ctx context.Context, batch sessions.Batch) (sessions.Answer,
 	return answer, nil
 }
 
-// wakePools requests a pass for pools.
+// wakePools wakes the loop in runPools.
 func (t *leadership) wakePools() {
 	select {
 	case t.workersChanged <- struct{}{}:
@@ -72,7 +72,7 @@ func (t *leadership) wakePools() {
 	}
 }
 
-// commitRound proposes the entries of a round in order. With an error, it returns the results before it.
+// commitRound proposes the entries of a round in order. It stops at the first error, and returns the results so far.
 func (t *leadership) commitRound(
 	ctx context.Context, what string, f consensus.Fence, round *leases.Round,
 ) ([]fsm.Result, error) {
@@ -87,20 +87,20 @@ func (t *leadership) commitRound(
 	return results, nil
 }
 
-// runPools makes the passes for pools until ctx ends. It has its own goroutine, so that neither a long plan
-// for nodes delays it, nor it them.
+// runPools is the leader's loop for pools. It runs until ctx ends, on its own goroutine, so that pools and the
+// scheduler's passes do not delay each other.
 func (t *leadership) runPools(ctx context.Context) {
 	scored := scoredPools{running: map[placement.PoolID]context.CancelFunc{}}
 	defer t.watchdog.pools.wait()
 	for ctx.Err() == nil {
 		t.watchdog.pools.step()
 		view := t.Consensus.View()
-		scored.follow(ctx, t, view)
-		round, more := t.steward.Pass()
+		scored.update(ctx, t, view)
+		round, more := t.poolManager.Pass()
 		t.watchdog.pools.wait()
 		results, err := t.commitRound(ctx, "pass for pools", consensus.Fence{Term: t.term.Number}, round)
 		t.watchdog.pools.step()
-		progress := t.steward.Settle(round, results)
+		progress := t.poolManager.Settle(round, results)
 		t.reportPools(round.Ops, results)
 		switch {
 		case err == nil && (progress || more):
@@ -111,16 +111,16 @@ func (t *leadership) runPools(ctx context.Context) {
 			t.awaitPools(ctx, view)
 		}
 	}
-	t.watchdog.pools.step() // so that the term does not wait for ever for a scorer that hangs
+	t.watchdog.pools.step() // count the wait below as a stall, so that a hung scorer cannot block the term's end
 	scored.all.Wait()
 }
 
-// awaitPools waits until a pass may find something to do. Without a pool, only a new state can cause that.
+// awaitPools waits until the pool manager may have work. If there are no pools, it sets no timer.
 func (t *leadership) awaitPools(ctx context.Context, view *fsm.View) {
 	var due <-chan time.Time
 	if !leases.Idle(view) {
-		wait.Sleep(ctx, passGap)
-		timer := time.NewTimer(leases.PassEvery - passGap)
+		wait.Sleep(ctx, roundGap)
+		timer := time.NewTimer(leases.PassEvery - roundGap)
 		defer timer.Stop()
 		due = timer.C
 	}
@@ -132,7 +132,8 @@ func (t *leadership) awaitPools(ctx context.Context, view *fsm.View) {
 	}
 }
 
-// reportPools logs and counts what a pass has committed. Single chains and sessions are only in the history.
+// reportPools logs and counts what a round for pools has committed. It logs totals; the history has the individual
+// chains and sessions.
 func (t *leadership) reportPools(ops []fsm.Op, results []fsm.Result) {
 	expired, revoked := 0, 0
 	for i, result := range results {
@@ -177,7 +178,7 @@ func count(c metrics.Counter, n int) {
 // Workers returns what only the leader knows about workers. On other nodes, it returns the zero value.
 func (l *Loop) Workers() sessions.Status {
 	if t := l.current.Load(); t != nil {
-		return t.steward.Status()
+		return t.poolManager.Status()
 	}
 	return sessions.Status{}
 }
@@ -186,7 +187,7 @@ func (l *Loop) Workers() sessions.Status {
 // returns "" for other chains, and if this node does not lead.
 func (l *Loop) WhyPoolChain(chain placement.ChainID) string {
 	if t := l.current.Load(); t != nil {
-		return t.steward.Why(chain)
+		return t.poolManager.Why(chain)
 	}
 	return ""
 }
@@ -195,7 +196,7 @@ func (l *Loop) WhyPoolChain(chain placement.ChainID) string {
 // lead, or has not renewed the session in this term.
 func (l *Loop) SessionRenewed(session placement.Incarnation) (ago time.Duration, ok bool) {
 	if t := l.current.Load(); t != nil {
-		return t.steward.Renewed(session)
+		return t.poolManager.Renewed(session)
 	}
 	return 0, false
 }

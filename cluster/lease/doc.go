@@ -1,7 +1,8 @@
-// Package lease runs a node's service for the chains that the node owns.
+// Package lease is a part of a Holdfast node: it renews the node's lease, and runs the node's service for the
+// chains that the node owns.
 //
-// A [Keeper] is the keeper of agents and workers, for a node that a [Config] describes by functions.
-// docs/internals/rules.md#owners has the rules.
+// A [Keeper] runs the same lease logic as agents and workers do, and reaches its node through the functions in
+// [Config]. docs/internals/rules.md#owners has the rules.
 //
-// This package is a part of a node. To run a node in your program, use package agent.
+// To run a node in your program, use package agent.
 package lease

@@ -19,10 +19,10 @@ type Config struct {
 	Node        placement.NodeID
 	View        func() *fsm.View
 	Incarnation func() placement.Incarnation // 0 = not known yet
-	// Check passes through the holder loop and writes to the data directory. A process that
-	// cannot do this must not renew its lease.
+	// Check verifies that the loop that manages the node's copies responds, and that the data directory is writable.
+	// A process that fails the check must not renew its lease.
 	Check func(context.Context) error
-	// Renew and Release ask the leader.
+	// Renew asks the leader to renew the lease. Release gives chains back to the leader.
 	Renew   func(context.Context, rpc.LeaseRequest) (rpc.LeaseAnswer, error)
 	Release func(context.Context, []fsm.Release) error
 	// Awake is a clock that also runs while the machine sleeps.
@@ -44,8 +44,8 @@ func New(cfg Config) *Keeper {
 	return &Keeper{session: nodesession.New(node{cfg}, cfg.Own, cfg.Awake, cfg.Logger)}
 }
 
-// Run renews the lease and runs the service until ctx ends. Then it ends the contexts of all
-// calls, and waits for them for a moment.
+// Run renews the lease and runs the service until ctx ends. It then cancels all calls of Config.Own, and briefly
+// waits for them to return.
 func (k *Keeper) Run(ctx context.Context) error { return k.session.Run(ctx) }
 
 // Owned returns the token with which this process owns a chain now. It is fast enough to be
@@ -54,18 +54,19 @@ func (k *Keeper) Owned(chain placement.ChainID) (token placement.Token, ok bool)
 	return k.session.Keeper.Owned(chain)
 }
 
-// Promise returns until when this process certainly owns a chain under a token, by
-// Config.Awake, but not later than limit. It returns 0 if the process does not own it. The
-// keeper keeps the promise: until then, no other node owns the chain, unless Own returns.
+// Promise returns the time, on the clock Config.Awake, until which this process is certain to own a chain under
+// the given fencing token. The result is at most limit, and 0 if the process does not own the chain. Until that
+// time no other node owns the chain, unless Config.Own returns.
 func (k *Keeper) Promise(chain placement.ChainID, token placement.Token, limit time.Duration) time.Duration {
 	return k.session.Keeper.Promise(chain, token, limit)
 }
 
-// Stop gives everything back while Run still runs (docs/internals/rules.md#o8). It returns once the leader
-// knows and callers have had time to learn it, or when ctx ends. Further calls wait for the first one.
+// Stop releases all chains (docs/internals/rules.md#o8). Call it while Run is still running. It returns once the
+// leader knows and the service's callers have had time to learn of the release, or when ctx ends. Further calls
+// wait for the first one.
 func (k *Keeper) Stop(ctx context.Context) { k.session.Keeper.Stop(ctx) }
 
-// node makes a [nodesession.Node] of a Config.
+// node adapts a Config to the interface [nodesession.Node].
 type node struct{ cfg Config }
 
 func (n node) View() *fsm.View                 { return n.cfg.View() }

@@ -14,45 +14,46 @@ import (
 // Config is what the rules need from the leader. All fields are required.
 type Config struct {
 	View func() *fsm.View // the newest state
-	// Clock returns the cluster time, and since when the leader's clock has run without
-	// discarding any (docs/internals/rules.md#s13).
+	// Clock returns the cluster time as now. steady is the cluster time at which the leader's clock started, or last
+	// skipped a pause of the process (docs/internals/rules.md#s13).
 	Clock func() (now, steady placement.Time)
 	// Unreachable reports whether the leader itself cannot reach the present process of a node.
 	Unreachable func(*placement.Node) bool
 }
 
-// Leases are the leases of one term.
+// Leases tracks the lease renewals that the leader receives during one term.
 type Leases struct {
 	cfg Config
 
-	mu      sync.Mutex
-	renewed map[placement.Incarnation]placement.Time // arrival of the last renewal
-	// answered is the arrival of the last renewal that was confirmed. Without one, a process has no
-	// lease and must not get chains.
-	answered map[placement.Incarnation]placement.Time
-	stopped  map[placement.Incarnation]bool // it is stopping and gets no more chains
-	last     map[placement.NodeID]Renewal
-	// blocked counts the undecided proposals about a process: it is not renewed until their
-	// outcome is known, so that a renewal cannot follow an expiry.
+	mu        sync.Mutex
+	renewedAt map[placement.Incarnation]placement.Time // arrival of the last renewal
+	// answered is when each process's last confirmed renewal arrived. A process that is missing here has received no
+	// lease in this term, and must not get chains.
+	answered    map[placement.Incarnation]placement.Time
+	stopping    map[placement.Incarnation]bool // processes that are shutting down, and get no more chains
+	lastRenewal map[placement.NodeID]Renewal
+	// blocked counts, for each process, the proposals about it whose outcome is not known yet. Such a process cannot
+	// renew. Suppose that the leader proposes to expire n1's lease, and then accepts a renewal from n1. When the
+	// entry commits, n1's chains go to n2, while n1 believes that it still owns them.
 	blocked map[placement.Incarnation]int
-	// undecided are the processes in blocked whose proposal may still be in the log. The next
-	// successful proposal shows its outcome.
+	// undecided lists the blocked processes whose proposal may still be committed. The outcome is known once that
+	// proposal or any later one succeeds.
 	undecided []placement.Incarnation
 
-	ttl    time.Duration        // length of new leases while longer ones may run; 0 = none may
-	config placement.Generation // in which ttl applies
-	since  placement.Time       // when this leader applied ttl and config
+	ttl      time.Duration        // the shortened lease length, while longer leases may still run; otherwise 0
+	config   placement.Generation // generation of the configuration in which ttl was read
+	ttlSince placement.Time       // when this leader first saw ttl and config
 }
 
 // Renewal is a request of a process to renew its lease.
 type Renewal struct {
 	Node        placement.NodeID
 	Incarnation placement.Incarnation
-	Stopping    bool   // it must not get more chains
-	Down        bool   // its service is not running
-	Stuck       int    // calls of Own that ignore the end of their context
-	Retiring    bool   // like Stopping, but only until its next renewal
-	Check       string // health check of its service; "" = none
+	Stopping    bool   // the process is shutting down, and must not get more chains
+	Down        bool   // the process's service is not running
+	Stuck       int    // number of calls of holder.Own that still run after being canceled
+	Retiring    bool   // like Stopping, but the next renewal can take it back
+	Check       string // health check of the process's service; "" = none
 }
 
 // Expiry is the end of the lease of a process.
@@ -61,16 +62,18 @@ type Expiry struct {
 	Lease       placement.Lease
 }
 
-// New returns the leases of a term that begins.
+// New returns an empty Leases for a new term.
 func New(cfg Config) *Leases {
 	return &Leases{
-		cfg:     cfg,
-		renewed: map[placement.Incarnation]placement.Time{}, answered: map[placement.Incarnation]placement.Time{},
-		stopped: map[placement.Incarnation]bool{}, blocked: map[placement.Incarnation]int{}, last: map[placement.NodeID]Renewal{},
+		cfg:       cfg,
+		renewedAt: map[placement.Incarnation]placement.Time{}, answered: map[placement.Incarnation]placement.Time{},
+		stopping: map[placement.Incarnation]bool{}, blocked: map[placement.Incarnation]int{},
+		lastRenewal: map[placement.NodeID]Renewal{},
 	}
 }
 
-// Block stops renewals of processes about which the leader is going to propose something.
+// Block refuses the renewals of these processes until [Leases.Decide] unblocks them. The leader calls it before it
+// proposes an entry that affects their leases.
 func (l *Leases) Block(processes ...placement.Incarnation) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -80,8 +83,8 @@ func (l *Leases) Block(processes ...placement.Incarnation) {
 	}
 }
 
-// TakeUndecided returns the processes about which a proposal may be undecided. The caller
-// returns them with Decide.
+// TakeUndecided returns and clears the list of blocked processes that wait for the outcome of a proposal. The
+// caller must pass the list to [Leases.Decide] after its next proposal.
 func (l *Leases) TakeUndecided() []placement.Incarnation {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -90,7 +93,8 @@ func (l *Leases) TakeUndecided() []placement.Incarnation {
 	return list
 }
 
-// Decide ends the block of processes, or keeps it if their proposals are still undecided.
+// Decide unblocks the processes if decided is true, which means that the outcome of their proposals is known.
+// Otherwise they stay blocked, and [Leases.TakeUndecided] returns them again.
 func (l *Leases) Decide(processes []placement.Incarnation, decided bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -112,13 +116,13 @@ func (l *Leases) HasUndecided() bool {
 	return len(l.undecided) > 0
 }
 
-// Record notes the arrival of a renewal, or refuses it. It returns the length of the lease. If
-// the configuration makes leases longer during the quorum check, this one may already have
-// expired by the shorter length.
+// Record notes the arrival of a renewal, or refuses it. It returns the lease length at the time of arrival, which
+// the caller must use in its answer. If the length is raised while the caller confirms its leadership, the leader
+// may already have expired this lease by the shorter length.
 func (l *Leases) Record(asked Renewal) (time.Duration, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	view := l.cfg.View() // after the lock: a block ends only once the state is current
+	view := l.cfg.View() // read under the lock: if a block has just ended, the view includes its entry
 	now, _ := l.cfg.Clock()
 	n := view.Node(asked.Node)
 	switch {
@@ -127,33 +131,34 @@ func (l *Leases) Record(asked Renewal) (time.Duration, error) {
 	case n.State != placement.NodeAlive || l.blocked[asked.Incarnation] > 0:
 		return 0, fmt.Errorf("no lease: node %s is not alive, or about to be judged", asked.Node)
 	case asked.Stopping:
-		l.stopped[asked.Incarnation] = true
+		l.stopping[asked.Incarnation] = true
 	}
-	l.renewed[asked.Incarnation], l.last[asked.Node] = now, asked
+	l.renewedAt[asked.Incarnation], l.lastRenewal[asked.Node] = now, asked
 	return view.LeaseTTL(), nil
 }
 
-// Confirm records that a renewal is being answered.
+// Confirm records that the leader has confirmed its leadership for a renewal, and is about to grant the lease.
 func (l *Leases) Confirm(process placement.Incarnation, arrived placement.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.answered[process] = max(l.answered[process], arrived)
 }
 
-// MayGrant reports whether the present process of a node got a lease less than half of its length
-// ago.
+// MayGrant reports whether a node's current process may become the owner of a chain: it has more than half of its
+// lease left, and is not blocked, stopping or retiring.
 func (l *Leases) MayGrant(n *placement.Node, now placement.Time, ttl time.Duration) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	at, ok := l.answered[n.Incarnation]
-	return ok && now.Sub(at) < ttl/2 && l.blocked[n.Incarnation] == 0 && !l.stopped[n.Incarnation] && !l.last[n.ID].Retiring
+	return ok && now.Sub(at) < ttl/2 && l.blocked[n.Incarnation] == 0 &&
+		!l.stopping[n.Incarnation] && !l.lastRenewal[n.ID].Retiring
 }
 
 // Last returns the last renewal of the present process of a node, or the zero value.
 func (l *Leases) Last(n *placement.Node) Renewal {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if last := l.last[n.ID]; last.Incarnation == n.Incarnation {
+	if last := l.lastRenewal[n.ID]; last.Incarnation == n.Incarnation {
 		return last
 	}
 	return Renewal{}
@@ -163,17 +168,17 @@ func (l *Leases) Last(n *placement.Node) Renewal {
 func (l *Leases) Stopping() map[placement.Incarnation]bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	stopping := maps.Clone(l.stopped)
-	for _, node := range slices.Sorted(maps.Keys(l.last)) {
-		if last := l.last[node]; last.Retiring {
+	stopping := maps.Clone(l.stopping)
+	for _, node := range slices.Sorted(maps.Keys(l.lastRenewal)) {
+		if last := l.lastRenewal[node]; last.Retiring {
 			stopping[last.Incarnation] = true
 		}
 	}
 	return stopping
 }
 
-// Supersede stops renewals of a process before a newer one of its node is announced. The returned
-// function must be called with whether the outcome is known.
+// Supersede blocks the renewals of a process, before a newer process of its node is registered. Afterwards the
+// caller must call decided, with true if the outcome of that proposal is known.
 func (l *Leases) Supersede(process placement.Incarnation) (decided func(bool)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -187,7 +192,7 @@ func (l *Leases) Expire(limit int) []Expiry {
 	var ended []Expiry
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	view := l.cfg.View() // after the lock: renewals may already have got longer leases
+	view := l.cfg.View() // read under the lock: an older view might not show that leases have become longer
 	now, steady := l.cfg.Clock()
 	view.EachNodeLease(func(process placement.Incarnation, lease placement.Lease) bool {
 		if l.blocked[process] > 0 {
@@ -206,9 +211,10 @@ func (l *Leases) Expire(limit int) []Expiry {
 // expiry returns the first moment at which the lease of a process has ended, unless it is renewed. The
 // caller holds the lock.
 func (l *Leases) expiry(view *fsm.View, process placement.Incarnation, lease placement.Lease, steady placement.Time) placement.Time {
-	from := max(steady, l.renewed[process])
-	// Renewals end before another state of a node is proposed, and before a newer process is
-	// announced. Only a node that leaves can still be renewed until that is applied.
+	from := max(steady, l.renewedAt[process])
+	// The leader blocks renewals before it proposes to change a node's state or to register a newer process. So the
+	// last renewal is no later than that entry. The exception is a node that leaves: it can renew until the entry is
+	// applied.
 	n := view.Node(lease.Node)
 	if n != nil && n.Incarnation == process && n.State != placement.NodeAlive && n.State != placement.NodeLeft && l.cfg.Unreachable(n) {
 		from = min(from, n.Unreachable)
@@ -216,11 +222,11 @@ func (l *Leases) expiry(view *fsm.View, process placement.Incarnation, lease pla
 	if lease.Superseded != placement.Never {
 		from = min(from, lease.Superseded)
 	}
-	return from + placement.Time(view.LeaseMax) + 1 // from may be 0, which Add takes for Never
+	return from + placement.Time(view.LeaseMax) + 1 // not Time.Add, which treats time 0 as Never
 }
 
-// NextExpiry returns when the first lease of the nodes that match ends, unless it is renewed, or Never.
-// match gets nil for a node that was removed.
+// NextExpiry returns the earliest time at which a lease ends unless it is renewed, or Never. It considers only the
+// nodes for which match returns true. match is called with nil for a node that was removed.
 func (l *Leases) NextExpiry(view *fsm.View, match func(*placement.Node) bool) placement.Time {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -237,9 +243,9 @@ func (l *Leases) NextExpiry(view *fsm.View, match func(*placement.Node) bool) pl
 	return first
 }
 
-// Settled reports whether only leases of the present length are left, although the state allows
-// for longer ones: a shorter length has applied for as long as the longest earlier lease. The leader
-// calls it on each pass. The answer is valid only in the view's configuration.
+// Settled reports whether the state's LeaseMax can be lowered to the current lease length. That is so once a
+// shortened length has been in force for LeaseMax, because all longer leases have ended by then. The leader calls
+// Settled in each round. The answer is valid only for the configuration of view.
 func (l *Leases) Settled(view *fsm.View) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -250,7 +256,7 @@ func (l *Leases) Settled(view *fsm.View) bool {
 	}
 	now, steady := l.cfg.Clock()
 	if l.ttl != ttl || l.config != view.ConfigGeneration {
-		l.ttl, l.config, l.since = ttl, view.ConfigGeneration, now
+		l.ttl, l.config, l.ttlSince = ttl, view.ConfigGeneration, now
 	}
-	return max(l.since, steady).Add(view.LeaseMax) <= now
+	return max(l.ttlSince, steady).Add(view.LeaseMax) <= now
 }

@@ -19,7 +19,7 @@ const (
 
 // checkFile checks the file at path and returns the first index after which no entry is
 // missing. There may be a gap where a snapshot was installed.
-func checkFile(path string) (continuous uint64, err error) {
+func checkFile(path string) (continuousFrom uint64, err error) {
 	file, err := os.Open(path)
 	if err != nil {
 		return 0, nil //nolint:nilerr // the file is new, or bolt reports the error
@@ -33,13 +33,13 @@ func checkFile(path string) (continuous uint64, err error) {
 			return err
 		}
 		index, err := checkEntry(decoder, key, value)
-		if continuous == 0 || index != last+1 {
-			continuous = index
+		if continuousFrom == 0 || index != last+1 {
+			continuousFrom = index
 		}
 		last = index
 		return err
 	})
-	return continuous, err
+	return continuousFrom, err
 }
 
 // checkEntry decodes an entry as raft-boltdb stores it and returns its index. raft-boltdb

@@ -1,5 +1,5 @@
-// Package logstore stores raft's log, its stable values and its snapshots on disk. It is fail-stop:
-// after the first write that fails or exceeds its time limit, every call fails.
+// Package logstore is a part of a Holdfast node: it stores raft's log, stable values and snapshots on disk. It is
+// fail-stop: after the first write that fails or exceeds its time limit, every call fails.
 //
 // hashicorp/raft continues after such errors, which is dangerous: a follower whose
 // DeleteRange failed applied entries that were never committed, and a leader whose disk
@@ -17,5 +17,5 @@
 // A Store is safe for concurrent use. Each write has its own goroutine. If a write hangs
 // in the kernel, the goroutine and the open file remain until the process ends.
 //
-// This package is a part of a node. To run a node in your program, use package agent.
+// To run a node in your program, use package agent.
 package logstore

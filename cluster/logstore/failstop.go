@@ -15,7 +15,7 @@ import (
 // process is stopped for an hour, that uses up only one step, not the whole limit.
 const waitSteps = 20
 
-// write runs do and waits for it, up to the time limit. Any failure is final.
+// write runs a disk write, and waits for it up to the time limit. An error or a timeout fails the store for good.
 func (s *Store) write(what string, do func() error) error {
 	if err := s.begin(); err != nil {
 		return err
@@ -24,13 +24,13 @@ func (s *Store) write(what string, do func() error) error {
 	done := make(chan error, 1)
 	go func() { // ends with the write, possibly long after the limit
 		err := s.perform(what, do)
-		s.end() // before done, so that the caller can then call Close
+		s.end() // before the result is sent, so that a following Close sees no write in progress
 		done <- err
 	}()
 	ended, stopped, err := wait(done, started, time.Duration(s.limit.Load()))
-	if now := time.Now(); !stopped { // otherwise the duration says nothing about the disk
-		s.worst.Add(now, now.Sub(started))
-		s.slow.Add(now, now.Sub(started))
+	if now := time.Now(); !stopped { // if the process was paused, the duration says nothing about the disk
+		s.worstWrite.Add(now, now.Sub(started))
+		s.slowWrite.Add(now, now.Sub(started))
 	}
 	if !ended {
 		return s.fail(what, fmt.Errorf("no answer from the disk for %v", time.Duration(s.limit.Load())))
@@ -47,7 +47,7 @@ func (s *Store) perform(what string, do func() error) error {
 			return err
 		}
 	}
-	return s.read(do)
+	return s.catchFaults(do)
 }
 
 // wait waits for done, up to the limit; ended is false after a timeout. stopped reports
@@ -87,14 +87,14 @@ func (s *Store) begin() error {
 		return errors.New("raft log is closed")
 	}
 	if s.writers++; s.writers == 1 {
-		s.progress = time.Now()
+		s.lastProgress = time.Now()
 	}
 	return nil
 }
 
 func (s *Store) end() {
 	s.mu.Lock()
-	s.writers, s.progress = s.writers-1, time.Now()
+	s.writers, s.lastProgress = s.writers-1, time.Now()
 	last := s.closing && s.writers == 0
 	s.mu.Unlock()
 	if last && !s.panicked.Load() {
@@ -102,14 +102,14 @@ func (s *Store) end() {
 	}
 }
 
-// Stalled returns for how long a write has been waiting without any write ending, or 0 if none is.
+// Stalled returns for how long the writes in progress have made no progress, or 0 if there are none.
 func (s *Store) Stalled() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.writers == 0 {
 		return 0
 	}
-	return time.Since(s.progress)
+	return time.Since(s.lastProgress)
 }
 
 // fail records the first failure and returns it.

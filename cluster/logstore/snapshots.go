@@ -15,8 +15,8 @@ import (
 	"github.com/holdfast-cluster/holdfast/internal/sys/diskerr"
 )
 
-// retain is the number of snapshots kept: the newest and one fallback.
-const retain = 2
+// snapshotsKept is the number of snapshots kept: the newest and one fallback.
+const snapshotsKept = 2
 
 // File names of raft's snapshot store and of this package.
 const (
@@ -24,14 +24,14 @@ const (
 	damagedDir       = "snapshots-damaged"
 	metaFile         = "meta.json"
 	stateFile        = "state.bin"
-	sumFile          = "meta.crc32c" // ours, because raft only has a checksum for state.bin
+	sumFile          = "meta.crc32c" // added by this package, because raft has a checksum only for state.bin
 	incompleteSuffix = ".tmp"        // suffix of an incomplete snapshot
 )
 
 // OpenSnapshots opens or creates the snapshot store below dir and removes incomplete
 // snapshots. For gate, see [Config].
 func OpenSnapshots(dir string, gate func(what string) error, logger hclog.Logger) (raft.SnapshotStore, error) {
-	store, err := raft.NewFileSnapshotStoreWithLogger(dir, retain, logger)
+	store, err := raft.NewFileSnapshotStoreWithLogger(dir, snapshotsKept, logger)
 	path := filepath.Join(dir, snapshotsDir)
 	if err == nil {
 		err = errors.Join(datadir.SyncDir(dir), datadir.SyncDir(path))
@@ -110,7 +110,7 @@ func (s sealedSnapshots) Create(version raft.SnapshotVersion, index, term uint64
 func (s sealedSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	dir := filepath.Join(s.path, id)
 	kept, err := os.ReadFile(filepath.Join(dir, sumFile))
-	if errors.Is(err, os.ErrNotExist) { // there was no room for it; the next start writes it
+	if errors.Is(err, os.ErrNotExist) { // the disk had no room for the checksum; the next start writes it
 		return s.FileSnapshotStore.Open(id)
 	}
 	if err != nil {
@@ -159,7 +159,7 @@ func (s *sealingSink) Cancel() error {
 // bytes, as on a full disk, it neither closes nor removes the file.
 func (s *sealingSink) removeIncomplete() error {
 	dir := s.dir + incompleteSuffix
-	_ = os.Truncate(filepath.Join(dir, stateFile), 0) // it may be gone
+	_ = os.Truncate(filepath.Join(dir, stateFile), 0) // the file may be gone already
 	return os.RemoveAll(dir)
 }
 
@@ -172,7 +172,7 @@ func CheckContinuous(log *Store, snapshots raft.SnapshotStore, dir string) (dama
 	if err != nil {
 		return nil, err
 	}
-	first = max(first, log.continuous)
+	first = max(first, log.continuousFrom)
 	entries, err := os.ReadDir(filepath.Join(dir, snapshotsDir))
 	if err != nil {
 		return nil, fmt.Errorf("list raft snapshots: %w", err)
@@ -188,7 +188,7 @@ func CheckContinuous(log *Store, snapshots raft.SnapshotStore, dir string) (dama
 		if strings.HasSuffix(name, incompleteSuffix) {
 			continue // raft is writing it
 		}
-		ok, err := intact(snapshots, name)
+		ok, err := isIntact(snapshots, name)
 		if err != nil {
 			return nil, err
 		}
@@ -215,8 +215,8 @@ func CheckContinuous(log *Store, snapshots raft.SnapshotStore, dir string) (dama
 	return damaged, setAside(dir, damaged)
 }
 
-// intact reports whether a snapshot is intact. An error means that this process cannot tell.
-func intact(snapshots raft.SnapshotStore, name string) (bool, error) {
+// isIntact reports whether a snapshot is intact. An error means that this process cannot tell.
+func isIntact(snapshots raft.SnapshotStore, name string) (bool, error) {
 	meta, state, err := snapshots.Open(name) // verifies the checksums
 	if diskerr.Environmental(err) {
 		return false, fmt.Errorf("check raft snapshot %s: %w", name, err)

@@ -50,24 +50,24 @@ type disk interface {
 
 // Store is a fail-stop raft.LogStore and raft.StableStore.
 type Store struct {
-	path   string
-	disk   disk
-	gate   func(string) error
-	limit  atomic.Int64 // nanoseconds
-	worst  tuning.RecentMax
-	slow   tuning.RepeatedMax
-	failed chan struct{}
+	path       string
+	disk       disk
+	gate       func(string) error
+	limit      atomic.Int64 // time limit of a write, in nanoseconds
+	worstWrite tuning.RecentMax
+	slowWrite  tuning.RepeatedMax
+	failed     chan struct{}
 	// panicked is set after a panic of bolt. It may still hold its locks, so closing would hang.
 	panicked atomic.Bool
-	// continuous is the first index after which no entry was missing when the log was
+	// continuousFrom is the first index after which no entry was missing when the log was
 	// opened.
-	continuous uint64
+	continuousFrom uint64
 
-	mu       sync.Mutex // guards the fields below
-	err      error
-	writers  int       // writes in progress
-	progress time.Time // when one last ended, or the first began
-	closing  bool      // the last write in progress closes the disk
+	mu           sync.Mutex // guards the fields below
+	err          error
+	writers      int       // writes in progress
+	lastProgress time.Time // when a write last ended, or one began on an idle store
+	closing      bool      // Close was called; the last write in progress closes the file
 }
 
 var (
@@ -83,12 +83,12 @@ func Open(config Config) (*Store, error) {
 	if err := checkExists(config); err != nil {
 		return nil, err
 	}
-	bolt, continuous, err := openBolt(config.Path)
+	bolt, continuousFrom, err := openBolt(config.Path)
 	if err != nil {
 		return nil, err
 	}
 	s := newStore(config, bolt)
-	s.continuous = continuous
+	s.continuousFrom = continuousFrom
 	return s, nil
 }
 
@@ -111,12 +111,12 @@ func checkExists(config Config) error {
 	return nil
 }
 
-// rejoinAdvice says how to go on without raft's directory, which is in the data directory.
+// rejoinAdvice returns the operator's instructions for rejoining the cluster after raft's files are lost.
 func rejoinAdvice(raftDir string) string { return datadir.RejoinAdvice(filepath.Dir(raftDir)) }
 
 // openBolt opens the file after checking it, because opening writes to it, and because
 // bolt panics on some kinds of damage and faults on a truncated file.
-func openBolt(path string) (store *raftboltdb.BoltStore, continuous uint64, err error) {
+func openBolt(path string) (store *raftboltdb.BoltStore, continuousFrom uint64, err error) {
 	damaged := func(why any) error {
 		return fmt.Errorf("raft log %s cannot be read: %v; the file was not changed: check the disk, and %s", path, why, rejoinAdvice(filepath.Dir(path)))
 	}
@@ -127,7 +127,7 @@ func openBolt(path string) (store *raftboltdb.BoltStore, continuous uint64, err 
 			store, err = nil, damaged(p)
 		}
 	}()
-	continuous, err = checkFile(path)
+	continuousFrom, err = checkFile(path)
 	if err != nil {
 		return nil, 0, damaged(err)
 	}
@@ -149,7 +149,7 @@ func openBolt(path string) (store *raftboltdb.BoltStore, continuous uint64, err 
 		store.Close()
 		return nil, 0, fmt.Errorf("raft log %s: %w", path, err)
 	}
-	return store, continuous, nil
+	return store, continuousFrom, nil
 }
 
 // SetWriteLimit changes the time limit of later writes.
@@ -157,14 +157,14 @@ func (s *Store) SetWriteLimit(limit time.Duration) { s.limit.Store(int64(limit))
 
 // WorstWrite returns the longest duration of a write in the last one to two minutes. It
 // returns 0 if nothing was written.
-func (s *Store) WorstWrite() time.Duration { return s.worst.Get(time.Now()) }
+func (s *Store) WorstWrite() time.Duration { return s.worstWrite.Get(time.Now()) }
 
-// SlowWrite is like WorstWrite, but leaves out a single outlier. The heartbeat must be a multiple of
-// it.
-func (s *Store) SlowWrite() time.Duration { return s.slow.Get(time.Now()) }
+// SlowWrite is like WorstWrite, but ignores a single outlier and forgets sooner. The heartbeat timeout is tuned to
+// be several times as long.
+func (s *Store) SlowWrite() time.Duration { return s.slowWrite.Get(time.Now()) }
 
 // FreshWrite is like SlowWrite, for the last few seconds.
-func (s *Store) FreshWrite() time.Duration { return s.slow.GetFresh(time.Now()) }
+func (s *Store) FreshWrite() time.Duration { return s.slowWrite.GetFresh(time.Now()) }
 
 // Failed returns a channel that is closed when the store has failed. The node must then
 // stop.
@@ -208,7 +208,7 @@ func (s *Store) index(get func() (uint64, error)) (index uint64, err error) {
 	if err := s.Err(); err != nil {
 		return 0, err
 	}
-	if err := s.read(func() error { index, err = get(); return err }); err != nil {
+	if err := s.catchFaults(func() error { index, err = get(); return err }); err != nil {
 		return 0, s.fail("read the range of entries", err)
 	}
 	return index, nil
@@ -219,7 +219,7 @@ func (s *Store) GetLog(index uint64, entry *raft.Log) error {
 	if err := s.Err(); err != nil {
 		return err
 	}
-	err := s.read(func() error { return s.disk.GetLog(index, entry) })
+	err := s.catchFaults(func() error { return s.disk.GetLog(index, entry) })
 	if errors.Is(err, raft.ErrLogNotFound) {
 		return err
 	}
@@ -263,7 +263,7 @@ func (s *Store) Get(key []byte) (value []byte, err error) {
 	if err := s.Err(); err != nil {
 		return nil, err
 	}
-	err = s.read(func() error { value, err = s.disk.Get(key); return err })
+	err = s.catchFaults(func() error { value, err = s.disk.Get(key); return err })
 	if err != nil && err.Error() == raftboltdb.ErrKeyNotFound.Error() { // raft also compares the text
 		return nil, err
 	}
@@ -293,9 +293,9 @@ func (s *Store) GetUint64(key []byte) (uint64, error) {
 	return binary.BigEndian.Uint64(value), nil
 }
 
-// read runs do and turns a panic or fault, which bolt may cause on a damaged page, into
-// an error.
-func (s *Store) read(do func() error) (err error) {
+// catchFaults calls the function, and turns a panic or memory fault into an error. bolt may cause either on a
+// damaged page.
+func (s *Store) catchFaults(do func() error) (err error) {
 	old := debug.SetPanicOnFault(true)
 	defer debug.SetPanicOnFault(old)
 	defer func() {

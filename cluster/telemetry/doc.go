@@ -1,5 +1,5 @@
-// Package telemetry keeps the latest load, free space and network position of every node. The data
-// is gossiped, not logged, so every server has it, including a new leader.
+// Package telemetry is a part of a Holdfast node: it keeps the latest load, free space and network position of
+// every node. The data is gossiped, not logged, so every server has it, including a new leader.
 //
 // # Sampling
 //
@@ -28,5 +28,5 @@
 // block, because memberlist calls some of them with its locks held. Data from other nodes
 // is not trusted: invalid samples are ignored. Unknown fields are forwarded.
 //
-// This package is a part of a node. To run a node in your program, use package agent.
+// To run a node in your program, use package agent.
 package telemetry

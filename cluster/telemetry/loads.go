@@ -22,7 +22,7 @@ const (
 	LoadHalfLife = smooth.LoadHalfLife
 	// LoadSendEvery is the time between two messages to the leader.
 	LoadSendEvery = smooth.LoadSendEvery
-	loadForget    = 5 * time.Minute // without a report, the leader knows all there is to know
+	loadMaxAge    = 5 * time.Minute // a chain is forgotten after this long without a report
 	loadSendMax   = 4096            // chains per message
 )
 
@@ -32,8 +32,8 @@ type LoadsConfig struct {
 	Send func(ctx context.Context, loads map[placement.ChainID]int64) (term uint64, err error)
 	// Term returns the newest raft term that this node knows.
 	Term func() uint64
-	// Committed returns the committed load of a chain. The average begins there, so that one
-	// reading of a new owner changes little.
+	// Committed returns the committed load of a chain. The moving average starts from that value, so that a new
+	// owner's first reading changes little.
 	Committed func(placement.ChainID) (placement.Load, bool)
 	Monotonic func() time.Duration
 	Logger    hclog.Logger
@@ -42,8 +42,8 @@ type LoadsConfig struct {
 // Loads smooths the loads that this node's services report for their chains, and sends to the
 // leader what has changed. A new leader gets all of them.
 type Loads struct {
-	cfg   LoadsConfig
-	first chan struct{} // size 1: there is a report
+	cfg  LoadsConfig
+	wake chan struct{} // size 1: wakes Run when a chain is first reported
 
 	mu     sync.Mutex
 	chains map[placement.ChainID]*smooth.Load
@@ -51,7 +51,7 @@ type Loads struct {
 
 // NewLoads returns an empty Loads. It starts nothing.
 func NewLoads(cfg LoadsConfig) *Loads {
-	return &Loads{cfg: cfg, first: make(chan struct{}, 1), chains: map[placement.ChainID]*smooth.Load{}}
+	return &Loads{cfg: cfg, wake: make(chan struct{}, 1), chains: map[placement.ChainID]*smooth.Load{}}
 }
 
 // Report adds a measurement of what a chain costs on this node. It returns an error if load is
@@ -71,7 +71,7 @@ func (l *Loads) Report(chain placement.ChainID, load float64) error {
 		}
 		c = smooth.NewLoad(first, now)
 		l.chains[chain] = c
-		chans.Signal(l.first)
+		chans.Signal(l.wake)
 	}
 	c.Add(load, now)
 	return nil
@@ -84,7 +84,7 @@ func (l *Loads) Run(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-l.first:
+		case <-l.wake:
 		}
 		ticker := time.NewTicker(LoadSendEvery)
 		for l.length() > 0 && ctx.Err() == nil {
@@ -104,7 +104,8 @@ func (l *Loads) length() int {
 	return len(l.chains)
 }
 
-// send sends what has changed. known is the term of the leader that got everything before.
+// send sends the changed loads to the leader. known is the term of the leader that received the earlier loads; a
+// newer leader gets all loads again. send returns the term to pass to the next call.
 func (l *Loads) send(ctx context.Context, known uint64) (term uint64) {
 	if l.cfg.Term() > known {
 		l.resend()
@@ -125,7 +126,7 @@ func (l *Loads) send(ctx context.Context, known uint64) (term uint64) {
 			l.resend()
 			known = term
 		}
-		l.sent(part)
+		l.markSent(part)
 	}
 }
 
@@ -135,7 +136,7 @@ func (l *Loads) changed() map[placement.ChainID]int64 {
 	now := l.cfg.Monotonic()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	maps.DeleteFunc(l.chains, func(_ placement.ChainID, c *smooth.Load) bool { return c.Age(now) > loadForget })
+	maps.DeleteFunc(l.chains, func(_ placement.ChainID, c *smooth.Load) bool { return c.Age(now) > loadMaxAge })
 	part := map[placement.ChainID]int64{}
 	for _, id := range slices.Sorted(maps.Keys(l.chains)) {
 		if load, due := l.chains[id].Due(now); due {
@@ -148,7 +149,7 @@ func (l *Loads) changed() map[placement.ChainID]int64 {
 	return part
 }
 
-// resend forgets what was sent: a new leader knows nothing.
+// resend marks all loads as unsent, because a new leader has not received them.
 func (l *Loads) resend() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -157,7 +158,7 @@ func (l *Loads) resend() {
 	}
 }
 
-func (l *Loads) sent(part map[placement.ChainID]int64) {
+func (l *Loads) markSent(part map[placement.ChainID]int64) {
 	now := l.cfg.Monotonic()
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -12,27 +12,26 @@ import (
 // HalfLife is the time after which a reading has lost half of its weight.
 const HalfLife = 10 * time.Second
 
-// average is an exponentially weighted moving average of readings at irregular times. A
-// reading that comes dt after the last one has the weight 1 − 2^(−dt/HalfLife); the older
-// ones share the rest. Unknown readings are ignored, but after the time keep without a
-// known one, the average is unknown too.
+// average is an exponentially weighted moving average of readings at irregular times. A reading that comes dt
+// after the last one has the weight 1 − 2^(−dt/HalfLife); the older ones share the rest. Unknown readings are
+// ignored, but after averageMaxAge without a known reading, the average is unknown too.
 type average struct {
 	value float64
 	at    time.Duration // time of the last known reading
 	known bool
 }
 
-// keep is how long an average stays valid without a known reading.
-const keep = 15 * time.Second
+// averageMaxAge is how long an average stays valid without a known reading.
+const averageMaxAge = 15 * time.Second
 
 // add adds a reading, or NaN if unknown, at a monotonic time.
 func (a *average) add(reading float64, now time.Duration) {
 	dt := max(now-a.at, 0)
 	switch {
 	case math.IsNaN(reading) || math.IsInf(reading, 0):
-		a.known = a.known && dt <= keep
+		a.known = a.known && dt <= averageMaxAge
 		return
-	case !a.known || dt > keep:
+	case !a.known || dt > averageMaxAge:
 		a.value = reading
 	default:
 		a.value += (reading - a.value) * smooth.Weight(dt, HalfLife)
@@ -65,29 +64,29 @@ func (s *smoother) add(reading placement.Sample, now time.Duration) placement.Sa
 	if reading.RoomBytes > 0 && float64(reading.FreeBytes) < s.free.get() {
 		s.free = average{}
 	}
-	s.free.add(number(reading.FreeBytes), now)
-	s.memory.add(number(reading.MemoryFreeBytes), now)
-	s.room.add(number(cmp.Or(reading.RoomBytes, -1)), now)
+	s.free.add(bytesToFloat(reading.FreeBytes), now)
+	s.memory.add(bytesToFloat(reading.MemoryFreeBytes), now)
+	s.room.add(bytesToFloat(cmp.Or(reading.RoomBytes, -1)), now)
 	return placement.Sample{
-		Load: s.load.get(), FreeBytes: whole(s.free.get()), MemoryFreeBytes: whole(s.memory.get()),
-		RoomBytes: max(whole(s.room.get()), 0),
+		Load: s.load.get(), FreeBytes: floatToBytes(s.free.get()), MemoryFreeBytes: floatToBytes(s.memory.get()),
+		RoomBytes: max(floatToBytes(s.room.get()), 0),
 	}
 }
 
-// number converts a number of bytes to a float; negative means unknown and becomes NaN.
-func number(bytes int64) float64 {
+// bytesToFloat converts a number of bytes to a float; negative means unknown and becomes NaN.
+func bytesToFloat(bytes int64) float64 {
 	if bytes < 0 {
 		return math.NaN()
 	}
 	return float64(min(bytes, bytesMax))
 }
 
-// whole reverses number.
-func whole(number float64) int64 {
-	if math.IsNaN(number) {
+// floatToBytes is the inverse of bytesToFloat: NaN becomes -1.
+func floatToBytes(value float64) int64 {
+	if math.IsNaN(value) {
 		return -1
 	}
-	return int64(number)
+	return int64(value)
 }
 
 // Rounding and limits of published values.
@@ -99,26 +98,25 @@ const (
 	bytesParts = 64
 )
 
-// settle returns the sample to publish after old, given the current averages. A value
-// stays the same while its average is within one rounding step of it, so that noise is
-// not published.
-func settle(old, now placement.Sample) placement.Sample {
+// stabilize returns the sample to publish, given the last published sample and the current averages. A value stays
+// the same while its average is within one rounding step of it, so that noise is not published.
+func stabilize(old, now placement.Sample) placement.Sample {
 	return placement.Sample{
-		Load:            settleLoad(old.Load, now.Load),
-		FreeBytes:       settleBytes(old.FreeBytes, now.FreeBytes),
-		MemoryFreeBytes: settleBytes(old.MemoryFreeBytes, now.MemoryFreeBytes),
-		RoomBytes:       max(settleBytes(cmp.Or(old.RoomBytes, -1), cmp.Or(now.RoomBytes, -1)), 0),
+		Load:            stabilizeLoad(old.Load, now.Load),
+		FreeBytes:       stabilizeBytes(old.FreeBytes, now.FreeBytes),
+		MemoryFreeBytes: stabilizeBytes(old.MemoryFreeBytes, now.MemoryFreeBytes),
+		RoomBytes:       max(stabilizeBytes(cmp.Or(old.RoomBytes, -1), cmp.Or(now.RoomBytes, -1)), 0),
 	}
 }
 
-func settleLoad(old, now float64) float64 {
+func stabilizeLoad(old, now float64) float64 {
 	if math.Abs(now-old) <= loadStep { // false if either is NaN
 		return old
 	}
 	return math.Round(now/loadStep) * loadStep
 }
 
-func settleBytes(old, now int64) int64 {
+func stabilizeBytes(old, now int64) int64 {
 	if now < 0 {
 		return -1
 	}
@@ -135,5 +133,5 @@ func settleBytes(old, now int64) int64 {
 // sameSample reports whether two samples are equal.
 func sameSample(a, b placement.Sample) bool {
 	return (a.Load == b.Load || math.IsNaN(a.Load) && math.IsNaN(b.Load)) && a.RoomBytes == b.RoomBytes &&
-		a.FreeBytes == b.FreeBytes && a.MemoryFreeBytes == b.MemoryFreeBytes && samePlace(a.Coordinate, b.Coordinate)
+		a.FreeBytes == b.FreeBytes && a.MemoryFreeBytes == b.MemoryFreeBytes && sameCoordinate(a.Coordinate, b.Coordinate)
 }

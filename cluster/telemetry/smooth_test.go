@@ -56,7 +56,7 @@ func TestAverageIsBoundedAndMonotone(t *testing.T) {
 		var now time.Duration
 		low, high := math.Inf(1), math.Inf(-1)
 		for range rapid.IntRange(1, 30).Draw(t, "readings") {
-			now += time.Duration(rapid.Int64Range(0, int64(keep)).Draw(t, "pause"))
+			now += time.Duration(rapid.Int64Range(0, int64(averageMaxAge)).Draw(t, "pause"))
 			x, more := reading.Draw(t, "x"), reading.Draw(t, "more")
 			before, other := a, a
 			a.add(x, now)
@@ -101,7 +101,7 @@ func TestSettle(t *testing.T) {
 				FreeBytes:       rapid.Int64Range(-1, bytesMax).Draw(t, "free"),
 				MemoryFreeBytes: rapid.Int64Range(-1, 1<<20).Draw(t, "memory"),
 			}
-			got := settle(old, now)
+			got := stabilize(old, now)
 			if math.Abs(got.Load-now.Load) > loadStep || math.Mod(got.Load, loadStep) != 0 {
 				t.Fatalf("load %v is published as %v", now.Load, got.Load)
 			}
@@ -112,10 +112,10 @@ func TestSettle(t *testing.T) {
 			}
 			noise := now
 			noise.Load = max(0, got.Load+rapid.Float64Range(-loadStep, loadStep).Draw(t, "noise"))
-			if again := settle(got, noise); again.Load != got.Load {
+			if again := stabilize(got, noise); again.Load != got.Load {
 				t.Fatalf("noise takes load %v to %v", got.Load, again.Load)
 			}
-			if again := settle(got, now); !sameSample(again, got) {
+			if again := stabilize(got, now); !sameSample(again, got) {
 				t.Fatalf("the same reading takes %+v to %+v", got, again)
 			}
 			old = got

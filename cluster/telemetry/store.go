@@ -15,12 +15,12 @@ import (
 
 // Publishing intervals. In large clusters they are longer; see interval.
 const (
-	readEvery    = time.Second
-	changedEvery = 2 * time.Second
-	sameEvery    = 5 * time.Second
-	validFor     = 15 * time.Second
-	perNode      = 10 * time.Millisecond // minimum interval per node in the cluster: 100 samples a second in total
-	nodesMax     = 8192                  // limit of a Store
+	readEvery       = time.Second
+	changedEvery    = 2 * time.Second
+	unchangedEvery  = 5 * time.Second
+	validFor        = 15 * time.Second
+	intervalPerNode = 10 * time.Millisecond // minimum interval per node in the cluster: 100 samples a second in total
+	nodesMax        = 8192                  // most nodes that a Store tracks
 )
 
 // Config configures a Store.
@@ -46,13 +46,13 @@ type Store struct {
 	mode    cbor.DecMode
 	locator *locator
 
-	mu      sync.Mutex // not held while other packages are called
-	entries map[placement.NodeID]entry
-	encoded map[string]bool // the encoded samples of entries
-	changed bool            // facts is outdated
-	expires time.Duration   // nothing expires before this time
-	facts   placement.Facts // last result of Facts
-	made    time.Duration   // when facts was created
+	mu       sync.Mutex // not held while other packages are called
+	entries  map[placement.NodeID]entry
+	encoded  map[string]bool // the set of stored samples in encoded form, to detect duplicates
+	changed  bool            // the samples have changed since the cached table was built
+	expires  time.Duration   // nothing expires before this time
+	cached   placement.Facts // last result of Facts
+	cachedAt time.Duration   // when the cached table was built
 }
 
 // entry is the latest sample of one node.
@@ -67,7 +67,7 @@ type entry struct {
 func New(cfg Config) (*Store, error) {
 	s := &Store{cfg: cfg, entries: map[placement.NodeID]entry{}, encoded: map[string]bool{}}
 	var err error
-	if s.mode, err = lenient(); err == nil {
+	if s.mode, err = newLenientDecoder(); err == nil {
 		s.locator, err = newLocator(s.mode)
 	}
 	if err != nil {
@@ -92,8 +92,8 @@ type publisher struct {
 	store  *Store
 	smooth smoother
 	last   placement.Sample // last published sample
-	stamp  stamp            // stamp of last
-	at     time.Duration    // when last was published
+	stamp  stamp            // version of the last published sample
+	at     time.Duration    // when the last sample was published
 }
 
 // read takes a reading and publishes a sample if one is due.
@@ -102,10 +102,10 @@ func (p *publisher) read() {
 	now := s.cfg.Monotonic()
 	average := p.smooth.add(s.cfg.Read(), now)
 	s.cfg.OnReading(average)
-	next := settle(p.last, average)
-	next.Coordinate = s.locator.settle(p.last.Coordinate)
+	next := stabilize(p.last, average)
+	next.Coordinate = s.locator.stabilize(p.last.Coordinate)
 	incarnation := s.cfg.Incarnation()
-	pause := sameEvery
+	pause := unchangedEvery
 	if !sameSample(next, p.last) || incarnation != p.stamp.incarnation {
 		pause = changedEvery
 	}
@@ -116,7 +116,7 @@ func (p *publisher) read() {
 	p.last, p.at = next, now
 	p.stamp = stamp{incarnation, p.stamp.sequence + 1}
 	if encoded, err := encode(s.cfg.Node, p.stamp, next); err == nil { // cannot fail
-		s.take(s.cfg.Node, entry{p.stamp, next, encoded, now}, true)
+		s.storeIfNewer(s.cfg.Node, entry{p.stamp, next, encoded, now}, true)
 	}
 }
 
@@ -127,13 +127,15 @@ func (s *Store) interval() time.Duration {
 	return interval(len(s.entries))
 }
 
-func interval(nodes int) time.Duration { return max(changedEvery, time.Duration(nodes)*perNode) }
+func interval(nodes int) time.Duration {
+	return max(changedEvery, time.Duration(nodes)*intervalPerNode)
+}
 
 // maxAge returns the maximum age of a sample in a cluster with this many nodes.
 func maxAge(nodes int) time.Duration { return max(validFor, 5*interval(nodes)) }
 
-// take stores a sample if it is newer, and forwards it if forward is set.
-func (s *Store) take(node placement.NodeID, e entry, forward bool) {
+// storeIfNewer stores a sample if it is newer, and forwards it if forward is set.
+func (s *Store) storeIfNewer(node placement.NodeID, e entry, forward bool) {
 	now := s.cfg.Monotonic()
 	s.mu.Lock()
 	old, known := s.entries[node]
@@ -168,16 +170,16 @@ func (s *Store) Facts() placement.Facts {
 	defer s.mu.Unlock()
 	now := s.cfg.Monotonic()
 	s.expire(now)
-	if !s.changed || s.facts.Samples != nil && now-s.made < interval(len(s.entries)) {
-		return s.facts
+	if !s.changed || s.cached.Samples != nil && now-s.cachedAt < interval(len(s.entries)) {
+		return s.cached
 	}
 	samples := make(map[placement.NodeID]placement.Sample, len(s.entries))
 	for node, e := range s.entries {
 		samples[node] = e.sample
 	}
-	s.facts = placement.Facts{Samples: &table{placement.TableOf(samples)}}
-	s.changed, s.made = false, now
-	return s.facts
+	s.cached = placement.Facts{Samples: &table{placement.TableOf(samples)}}
+	s.changed, s.cachedAt = false, now
+	return s.cached
 }
 
 // table makes a table comparable by pointer.
@@ -217,18 +219,18 @@ func (s *Store) has(encoded []byte) bool {
 }
 
 func (s *Store) receive(msg []byte, forward bool) {
-	encoded, age, err := open(msg)
+	encoded, age, err := splitMessage(msg)
 	if err != nil || s.has(encoded) {
 		return
 	}
 	node, at, sample, err := decode(s.mode, encoded)
-	if err != nil || node == s.cfg.Node { // ignore echoes of this node's own samples
+	if err != nil || node == s.cfg.Node { // ignore this node's own samples when gossip returns them
 		return
 	}
-	s.take(node, entry{at, sample, bytes.Clone(encoded), s.cfg.Monotonic() - age}, forward)
+	s.storeIfNewer(node, entry{at, sample, bytes.Clone(encoded), s.cfg.Monotonic() - age}, forward)
 }
 
-// State returns all samples, for a full exchange.
+// State returns all samples, for memberlist's push/pull exchange.
 func (s *Store) State() []byte {
 	now := s.cfg.Monotonic()
 	s.mu.Lock()
@@ -241,8 +243,8 @@ func (s *Store) State() []byte {
 	return packed
 }
 
-// MergeState handles the state of another node. It does not forward the samples, because
-// every node takes part in full exchanges.
+// MergeState stores the samples from another node's push/pull exchange. It does not forward them, because every
+// node takes part in such exchanges.
 func (s *Store) MergeState(packed []byte) {
 	unpack(packed, func(msg []byte) { s.receive(msg, false) })
 }

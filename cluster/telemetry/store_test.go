@@ -265,7 +265,7 @@ func TestPlaces(t *testing.T) {
 	}
 	at["a"].observe("b", time.Millisecond, make([]byte, pongMax+1))
 	at["a"].observe("b", time.Minute, at["b"].answer())
-	if at["a"].measured.Load() != 0 || at["a"].settle(nil) != nil {
+	if at["a"].measured.Load() != 0 || at["a"].stabilize(nil) != nil {
 		t.Fatal("a node is placed by nothing")
 	}
 	for range 60 {
@@ -279,7 +279,7 @@ func TestPlaces(t *testing.T) {
 	}
 	samples := map[placement.NodeID]placement.Sample{}
 	for _, name := range names {
-		samples[placement.NodeID(name)] = placement.Sample{Coordinate: at[name].settle(nil)}
+		samples[placement.NodeID(name)] = placement.Sample{Coordinate: at[name].stabilize(nil)}
 	}
 	facts := placement.Facts{Samples: placement.TableOf(samples)}
 	for pair, want := range rtt {
@@ -288,7 +288,7 @@ func TestPlaces(t *testing.T) {
 			t.Errorf("%s: %v, %v; want about %v", pair, got, ok, want)
 		}
 	}
-	if c := samples["c"].Coordinate; at["c"].settle(c) != c {
+	if c := samples["c"].Coordinate; at["c"].stabilize(c) != c {
 		t.Error("a node that does not move has another place")
 	}
 }

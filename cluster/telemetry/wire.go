@@ -28,7 +28,7 @@ type wireSample struct {
 	Load        *uint32 `cbor:"4,keyasint,omitempty"` // in units of loadStep
 	Free        *uint64 `cbor:"5,keyasint,omitempty"` // bytes
 	Memory      *uint64 `cbor:"6,keyasint,omitempty"` // bytes
-	Vec         []int32 `cbor:"7,keyasint,omitempty"` // in units of placeStep, as the next two
+	Vec         []int32 `cbor:"7,keyasint,omitempty"` // in units of coordinateStep, as are Height and Adjustment
 	Height      int32   `cbor:"8,keyasint,omitempty"`
 	Adjustment  int32   `cbor:"9,keyasint,omitempty"`
 	Room        uint64  `cbor:"10,keyasint,omitempty"` // bytes
@@ -36,9 +36,9 @@ type wireSample struct {
 
 var errInvalid = errors.New("telemetry: invalid sample")
 
-// lenient returns a decoder with size limits that ignores unknown fields
+// newLenientDecoder returns a decoder with size limits that ignores unknown fields
 // (docs/internals/rules.md#s19).
-func lenient() (cbor.DecMode, error) {
+func newLenientDecoder() (cbor.DecMode, error) {
 	return cbor.DecOptions{
 		DupMapKey: cbor.DupMapKeyEnforcedAPF, IndefLength: cbor.IndefLengthForbidden, TagsMd: cbor.TagsForbidden,
 		MaxNestedLevels: 4, MaxArrayElements: 16, MaxMapPairs: 32,
@@ -73,14 +73,14 @@ func encode(node placement.NodeID, at stamp, s placement.Sample) ([]byte, error)
 	w.Room = uint64(s.RoomBytes)
 	if c := s.Coordinate; c != nil {
 		for _, v := range c.Vec {
-			w.Vec = append(w.Vec, placeSteps(v))
+			w.Vec = append(w.Vec, toSteps(v))
 		}
-		w.Height, w.Adjustment = placeSteps(c.Height), placeSteps(c.Adjustment)
+		w.Height, w.Adjustment = toSteps(c.Height), toSteps(c.Adjustment)
 	}
 	return cbor.Marshal(w)
 }
 
-func placeSteps(seconds float64) int32 { return int32(math.Round(seconds / placeStep)) }
+func toSteps(seconds float64) int32 { return int32(math.Round(seconds / coordinateStep)) }
 
 // decode decodes the output of encode, including that of later versions. Values out of
 // range count as unknown.
@@ -105,17 +105,17 @@ func decode(mode cbor.DecMode, b []byte) (node placement.NodeID, at stamp, s pla
 	if w.Room <= bytesMax {
 		s.RoomBytes = int64(w.Room)
 	}
-	c := placement.Coordinate{Height: placeSeconds(w.Height), Adjustment: placeSeconds(w.Adjustment)}
+	c := placement.Coordinate{Height: toSeconds(w.Height), Adjustment: toSeconds(w.Adjustment)}
 	for _, v := range w.Vec {
-		c.Vec = append(c.Vec, placeSeconds(v))
+		c.Vec = append(c.Vec, toSeconds(v))
 	}
-	if plausible(c.Vec, c.Height, c.Adjustment) {
+	if isPlausible(c.Vec, c.Height, c.Adjustment) {
 		s.Coordinate = &c
 	}
 	return node, stamp{placement.Incarnation(w.Incarnation), w.Sequence}, s, nil
 }
 
-func placeSeconds(steps int32) float64 { return float64(steps) / (1 / placeStep) }
+func toSeconds(steps int32) float64 { return float64(steps) / (1 / coordinateStep) }
 
 // Unknown returns a sample without any known value.
 func Unknown() placement.Sample {
@@ -128,8 +128,8 @@ func message(encoded []byte, age time.Duration) []byte {
 	return append(binary.BigEndian.AppendUint16(make([]byte, 0, ageLen+len(encoded)), uint16(units)), encoded...)
 }
 
-// open splits a message into the encoded sample and its age.
-func open(message []byte) (encoded []byte, age time.Duration, err error) {
+// splitMessage splits a message into the encoded sample and its age.
+func splitMessage(message []byte) (encoded []byte, age time.Duration, err error) {
 	if len(message) <= ageLen || len(message) > messageMax {
 		return nil, 0, errInvalid
 	}

@@ -16,7 +16,7 @@ import (
 
 func mode(t testing.TB) cbor.DecMode {
 	t.Helper()
-	m, err := lenient()
+	m, err := newLenientDecoder()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -25,7 +25,9 @@ func mode(t testing.TB) cbor.DecMode {
 
 // anyCoordinate generates a coordinate that can be published.
 func anyCoordinate(t *rapid.T) *placement.Coordinate {
-	part := rapid.Custom(func(t *rapid.T) float64 { return roundPlace(rapid.Float64Range(-secondsMax, secondsMax).Draw(t, "s")) })
+	part := rapid.Custom(func(t *rapid.T) float64 {
+		return roundCoordinate(rapid.Float64Range(-secondsMax, secondsMax).Draw(t, "s"))
+	})
 	return &placement.Coordinate{
 		Vec:    rapid.SliceOfN(part, dimensions, dimensions).Draw(t, "vec"),
 		Height: math.Abs(part.Draw(t, "height")), Adjustment: part.Draw(t, "adjustment"),
@@ -37,7 +39,7 @@ func anyCoordinate(t *rapid.T) *placement.Coordinate {
 func TestSamplesTravel(t *testing.T) {
 	m := mode(t)
 	rapid.Check(t, func(t *rapid.T) {
-		want := settle(Unknown(), placement.Sample{
+		want := stabilize(Unknown(), placement.Sample{
 			Load:            rapid.OneOf(rapid.Float64Range(0, loadMax), rapid.Just(math.NaN())).Draw(t, "load"),
 			FreeBytes:       rapid.Int64Range(-1, bytesMax).Draw(t, "free"),
 			MemoryFreeBytes: rapid.Int64Range(-1, bytesMax).Draw(t, "memory"),
@@ -146,7 +148,8 @@ func FuzzHeard(f *testing.F) {
 		}
 		facts.Samples.Ascend("", func(id placement.NodeID, s placement.Sample) bool {
 			c := s.Coordinate
-			if s.Load < 0 || math.IsInf(s.Load, 0) || s.FreeBytes < -1 || s.MemoryFreeBytes < -1 || c != nil && !plausible(c.Vec, c.Height, c.Adjustment) {
+			if s.Load < 0 || math.IsInf(s.Load, 0) || s.FreeBytes < -1 || s.MemoryFreeBytes < -1 ||
+				c != nil && !isPlausible(c.Vec, c.Height, c.Adjustment) {
 				t.Errorf("%s: %+v", id, s)
 			}
 			return true

@@ -6,41 +6,44 @@ import (
 	"time"
 )
 
-// Harmless is the longest heartbeat that does not make the default lease of owners longer.
+// Harmless is the longest heartbeat timeout that does not prolong the default lease of owners. A lease lasts at
+// least [placement.LeaseHeartbeats] timeouts.
 const Harmless = 600 * time.Millisecond
 
-// Majority returns the votes of the fastest majority of that many voters, or all if too few have
-// answered. Such a majority can elect a leader and commit without the others.
+// Majority returns the votes of the majority that needs the shortest timeouts, or all votes if they are no
+// majority. voters is the total number of voters. Such a majority can elect a leader and commit without the
+// others.
 func Majority(votes []Vote, voters int) []Vote {
 	sorted := slices.SortedStableFunc(slices.Values(votes), func(a, b Vote) int { return cmp.Compare(a.Heartbeat, b.Heartbeat) })
 	return sorted[:min(len(sorted), voters/2+1)]
 }
 
-// LowerSoonAfter is how long a heartbeat above [Harmless] stays when it is no longer needed, unless
-// [Patience] says more.
+// LowerSoonAfter is how long a heartbeat timeout above [Harmless] is kept after it is no longer needed. [Patience]
+// can extend this time.
 const LowerSoonAfter = 10 * time.Second
 
-// Patience doubles that time whenever the heartbeat has to rise again within [LowerAfter], so that disks
-// which stall now and then do not make it swing. Every voter keeps one, because the leader may change
-// meanwhile. The zero value is ready to use.
+// Patience is a backoff for lowering the heartbeat timeout. The wait starts at [LowerSoonAfter], and doubles
+// whenever a lowered timeout has to rise again within [LowerAfter]. So disks that stall now and then do not make
+// the timeout oscillate. Every voter keeps a Patience, because the leader may change. The zero value is ready to
+// use.
 type Patience struct {
-	last     time.Duration // the heartbeat
-	fell     time.Duration // when it last fell from above Harmless; 0 = never, or it has risen since
-	relapses int
+	last      time.Duration // the committed timeout at the last call of Observe
+	loweredAt time.Duration // when the timeout last fell from above Harmless; 0 = never, or it has risen since
+	doublings int
 }
 
-// Observe takes the committed heartbeat at a positive time of any monotonic clock, and returns how long one
-// above Harmless stays.
+// Observe records the committed heartbeat timeout, and returns how long to wait before lowering a timeout that is
+// above Harmless. now is a positive reading of any monotonic clock.
 func (p *Patience) Observe(now, committed time.Duration) time.Duration {
 	switch {
 	case committed < p.last && p.last > Harmless:
-		p.fell = now
-	case committed <= max(p.last, Harmless), p.fell == 0:
-	case now-p.fell < LowerAfter:
-		p.fell, p.relapses = 0, min(p.relapses+1, 10)
+		p.loweredAt = now
+	case committed <= max(p.last, Harmless), p.loweredAt == 0:
+	case now-p.loweredAt < LowerAfter:
+		p.loweredAt, p.doublings = 0, min(p.doublings+1, 10)
 	default:
-		p.fell, p.relapses = 0, 0
+		p.loweredAt, p.doublings = 0, 0
 	}
 	p.last = committed
-	return min(LowerSoonAfter<<p.relapses, LowerAfter)
+	return min(LowerSoonAfter<<p.doublings, LowerAfter)
 }

@@ -6,11 +6,11 @@ import (
 	"time"
 )
 
-// Windows of measurements. The heartbeat rises only for fresh ones: a voter whose disk was slow a while ago
-// may suddenly be needed for a majority.
+// How long measurements are remembered. Only those in the window Fresh can raise the heartbeat timeout. Otherwise
+// a voter whose disk was slow a while ago would raise it as soon as that voter is needed for a majority.
 const (
 	Fresh = 3 * time.Second
-	Brief = 15 * time.Second // keeps the heartbeat from falling
+	Brief = 15 * time.Second // measurements in this window only keep the timeout from falling
 )
 
 // RecentMax tracks the longest duration measured in the current window and the one
@@ -51,8 +51,8 @@ func (r *RecentMax) advance(at time.Time) {
 	r.began, r.now = at, 0
 }
 
-// RepeatedMax is like [RecentMax], but tracks the longest duration that was reached twice. A single
-// stall costs at most one election, and so does a change of the heartbeat. The second stall is
+// RepeatedMax is like [RecentMax], but tracks the longest duration that was reached twice. A single stall is not
+// worth a new heartbeat timeout: it costs at most one election, and so may the change. The second stall is
 // remembered only for the window [Brief].
 type RepeatedMax struct {
 	mu                 sync.Mutex
@@ -60,7 +60,7 @@ type RepeatedMax struct {
 	once, twice, fresh RecentMax
 }
 
-// Add records a duration that ended at the given time. What overlaps the one before does not count,
+// Add records a duration that ended at the given time. The part that overlaps the previous measurement is ignored,
 // because both may have waited for the same stall.
 func (r *RepeatedMax) Add(at time.Time, took time.Duration) {
 	r.mu.Lock()

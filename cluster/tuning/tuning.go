@@ -1,15 +1,15 @@
-// Package tuning chooses the heartbeat that all voters of a cluster share
-// (docs/internals/rules.md#s17).
+// Package tuning is a part of a Holdfast node: it chooses the raft heartbeat timeout that all voters share
+// (docs/internals/rules.md#s17). In this package's names, "heartbeat" means that timeout.
 //
-// Each voter measures the shortest heartbeat that it can sustain ([Measurements]), and asks for
-// as much margin as leaves leases unchanged ([Report.AtLeast]). The leader commits the longest that
-// the fastest majority needs ([Majority], [Rule]). It rises at once. Each change restarts raft on
-// every follower, so it falls only after a quiet time: a short one if it makes the default lease
-// longer, else ten minutes.
+// Each voter measures the shortest timeout that it can sustain ([Measurements]), and adds as much margin as is
+// possible without prolonging leases ([Report.AtLeast]). The leader commits the longest timeout that the fastest
+// majority needs ([Majority], [Rule]). The timeout rises at once. Each change restarts raft on every follower, so
+// the timeout falls only after a quiet time: a short one if the timeout prolongs the default lease, and otherwise
+// ten minutes.
 //
 // The package consists of pure functions: it reads no clock and starts no goroutine.
 //
-// This package is a part of a node. To run a node in your program, use package agent.
+// To run a node in your program, use package agent.
 package tuning
 
 import (
@@ -19,12 +19,12 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// A heartbeat must be at least as long as each measurement times its factor.
+// The heartbeat timeout must be at least each measurement times its factor.
 const (
 	writeFactor = 10 // an election takes several synced writes on both sides
 	tripFactor  = 10 // a vote takes one round trip, a lease several
-	// The timers of the leader and of a follower may be late at the same time:
-	// 1/HeartbeatsSent + 2/lagFactor must stay below 2/3, from where a follower asks the others about its leader.
+	// The timers of the leader and of a follower may be late at the same time. So 1/HeartbeatsSent + 2/lagFactor must
+	// stay below 2/3: after that fraction of the timeout, a follower starts to suspect its leader.
 	lagFactor = 5
 )
 
@@ -36,23 +36,23 @@ const HeartbeatsSent = 4
 // than busy. Measurements during a stall are ignored.
 const Stall = time.Second
 
-// LowerAfter is how long a heartbeat of at most [Harmless] stays when it is no longer needed.
+// LowerAfter is how long a heartbeat timeout of at most [Harmless] is kept after it is no longer needed.
 const LowerAfter = 10 * time.Minute
 
-// steps returns the possible heartbeats, shortest first.
+// steps returns the allowed heartbeat timeouts, shortest first.
 func steps() [6]time.Duration {
 	return [...]time.Duration{
 		Shortest, 300 * time.Millisecond, 600 * time.Millisecond, time.Second, 2500 * time.Millisecond, Longest,
 	}
 }
 
-// Shortest and Longest are the limits of the heartbeat.
+// Shortest and Longest are the limits of the heartbeat timeout.
 const (
 	Shortest = 150 * time.Millisecond
 	Longest  = 5 * time.Second
 )
 
-// Step returns the shortest step that is at least d, or the longest step.
+// Step rounds d up to one of the allowed heartbeat timeouts, which are called steps. It returns at most [Longest].
 func Step(d time.Duration) time.Duration {
 	for _, step := range steps() {
 		if step >= d {
@@ -62,7 +62,7 @@ func Step(d time.Duration) time.Duration {
 	return Longest
 }
 
-// Below returns the next shorter step, or the shortest if there is none.
+// Below returns the next shorter allowed timeout, or [Shortest] if there is none.
 func Below(heartbeat time.Duration) time.Duration {
 	below := Shortest
 	for _, step := range steps() {
@@ -73,7 +73,7 @@ func Below(heartbeat time.Duration) time.Duration {
 	return below
 }
 
-// Above returns the next longer step, or the longest if there is none.
+// Above returns the next longer allowed timeout, or [Longest] if there is none.
 func Above(heartbeat time.Duration) time.Duration { return Step(heartbeat + 1) }
 
 // Lease returns how long a leader stays leader without hearing from a majority. It is the longest that raft
@@ -82,19 +82,19 @@ func Lease(heartbeat time.Duration) time.Duration { return heartbeat }
 
 // Measurements are the recent maxima of one voter.
 type Measurements struct {
-	Write time.Duration // longest synced write, without a single outlier
+	Write time.Duration // longest synced write, ignoring a single outlier
 	Trip  time.Duration // longest round trip to another voter
-	Peer  string        // that voter
+	Peer  string        // the voter to which Trip was measured
 	Lag   time.Duration // longest delay of a timer
 }
 
-// Report is the shortest heartbeat that a voter can sustain, with the reason.
+// Report is the shortest heartbeat timeout that a voter can sustain, with the reason.
 type Report struct {
 	Heartbeat time.Duration `json:"heartbeat"`
 	Why       string        `json:"why"`
 }
 
-// Report returns the shortest step that a voter with these measurements can sustain.
+// Report returns the shortest allowed timeout that a voter with these measurements can sustain.
 func (m Measurements) Report() Report {
 	longest, why := time.Duration(0), "no measurement needs a longer one"
 	for _, need := range []struct {
@@ -116,8 +116,8 @@ func (m Measurements) Report() Report {
 	return Report{Step(longest), why}
 }
 
-// AtLeast returns r, or the longest step up to [Harmless] that does not make a lease longer. That margin
-// carries a cluster through a sudden load, which no measurement foresees.
+// AtLeast raises the report to the longest allowed timeout, up to [Harmless], that does not prolong a lease of the
+// given length. This margin protects against a sudden load, which no measurement can predict.
 func (r Report) AtLeast(lease time.Duration) Report {
 	free := Below(min(lease/placement.LeaseHeartbeats, Harmless) + 1)
 	if r.Heartbeat > free {
@@ -126,13 +126,13 @@ func (r Report) AtLeast(lease time.Duration) Report {
 	return Report{free, "no measurement needs a longer one"}
 }
 
-// Vote is the report of one voter.
+// Vote is one voter's request for a heartbeat timeout. It has nothing to do with votes in an election.
 type Vote struct {
 	Node placement.NodeID
 	Report
 }
 
-// LongestOf returns the vote for the longest heartbeat, the first one if several are equal.
+// LongestOf returns the vote for the longest timeout, the first one if several are equal.
 func LongestOf(votes []Vote) Vote {
 	var longest Vote
 	for _, v := range votes {
@@ -143,24 +143,25 @@ func LongestOf(votes []Vote) Vote {
 	return longest
 }
 
-// Rule chooses the heartbeat during one term. The zero value is ready to use.
+// Rule chooses the heartbeat timeout during one term. The zero value is ready to use.
 type Rule struct {
-	// Patience is how long a heartbeat above Harmless stays when it is no longer needed. 0 = LowerSoonAfter.
+	// Patience is how long a timeout above Harmless is kept after it is no longer needed. 0 = LowerSoonAfter.
 	Patience time.Duration
-	// Hurry lets the heartbeat fall without a quiet time, because the lease was shortened. Next resets it
-	// once it has fallen.
+	// Hurry lets a timeout of at most Harmless fall without a quiet time. The caller sets it when the lease was
+	// shortened, and Next clears it when it lowers the timeout for that reason.
 	Hurry bool
 
 	called      bool           // Next has been called before
-	excess      bool           // no voter needs the committed heartbeat
-	excessSince placement.Time // valid while excess
+	excess      bool           // the committed timeout is longer than the votes ask for
+	excessSince placement.Time // when excess last became true
 }
 
-// Next returns the heartbeat to commit, with the reason if it differs from the committed
-// one. committed is 0 before the first commit, and since is when it was committed. running
-// is the heartbeat of the leader's own raft: if it took a longer one to elect the leader,
-// that one is kept. votes are those that count. missing says that some have not arrived; the
-// heartbeat then does not fall.
+// Next returns the heartbeat timeout to commit, with the reason if it differs from the committed one.
+//
+// committed is the timeout in the state, or 0 if there is none yet, and since is when it was committed. running is
+// the leader's own timeout: if the election needed a longer one, that one is kept. votes are the requests that
+// must be satisfied. missing means that some voters have not answered; the timeout then falls only because of
+// Hurry.
 func (r *Rule) Next(now placement.Time, committed, running time.Duration, since placement.Time, votes []Vote, missing bool) (next time.Duration, why string) {
 	longest := LongestOf(votes)
 	needed := Step(longest.Heartbeat)

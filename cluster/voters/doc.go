@@ -1,5 +1,5 @@
-// Package voters plans which servers of the raft configuration vote, one change at a time
-// (docs/internals/rules.md#s16).
+// Package voters is a part of a Holdfast node: it plans which servers of the raft configuration vote, one change
+// at a time (docs/internals/rules.md#s16).
 //
 // The target is the largest odd number that exceeds neither MaxVoters nor the number of
 // member servers that vote or may vote, healthy or not, but at least the floor. So failures
@@ -16,5 +16,5 @@
 // The package is pure: the same Input gives the same Change. It neither measures health
 // nor applies changes.
 //
-// This package is a part of a node. To run a node in your program, use package agent.
+// To run a node in your program, use package agent.
 package voters

@@ -8,7 +8,7 @@ import (
 // Successor returns the server that should lead when the leader is removed: a voter or, if the leader
 // is the only one, a standby, which must be promoted first. It returns false if no server can.
 func Successor(in Input) (Server, bool) {
-	in.StabilizationTime = 0 // an operator waits
+	in.StabilizationTime = 0 // an operator is waiting, so a standby need not have been healthy for long
 	p := newPlan(in)
 	if to, ok := p.successor(); ok {
 		return to, true
@@ -22,7 +22,7 @@ func Successor(in Input) (Server, bool) {
 // mayLead reports whether leadership may be transferred to s once it votes.
 func mayLead(s Server) bool { return s.Healthy && s.CaughtUp && s.Remove == "" && !s.Slow && !s.Away }
 
-// successor returns the voter to transfer leadership to. It is an unfit one only if no other can lead.
+// successor returns the voter to transfer leadership to. It prefers voters that may keep their votes; see Server.Unfit.
 func (p *plan) successor() (to Server, ok bool) {
 	for _, s := range p.servers {
 		if s.Member && s.Voter && s.ID != p.in.Leader && mayLead(s) && (!ok || to.Unfit != "" && s.Unfit == "") {
@@ -32,8 +32,8 @@ func (p *plan) successor() (to Server, ok bool) {
 	return to, ok
 }
 
-// unfit returns a voter that should hand over its vote. It is the leader only if there is no other.
-func (p *plan) unfit() (found Server, ok bool) {
+// unfitVoter returns a voter that should hand over its vote. It returns the leader only if no other voter is unfit.
+func (p *plan) unfitVoter() (found Server, ok bool) {
 	for _, s := range p.servers {
 		if s.Member && s.Voter && s.Unfit != "" && s.Remove == "" && (!ok || found.ID == p.in.Leader) {
 			found, ok = s, true
@@ -57,7 +57,7 @@ func (p *plan) handOverLead() (Change, bool) {
 
 // handOverVote promotes a standby in place of an unfit voter, which shrink then demotes.
 func (p *plan) handOverVote() (Change, bool) {
-	s, ok := p.unfit()
+	s, ok := p.unfitVoter()
 	if !ok || p.voters%2 == 0 {
 		return Change{}, false
 	}

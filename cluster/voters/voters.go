@@ -14,32 +14,31 @@ type Server struct {
 	Member    bool   // in the raft configuration
 	Voter     bool   // has a vote
 	Healthy   bool
-	CaughtUp  bool          // its log is close behind the leader's
-	StableFor time.Duration // how long it has been healthy without interruption
+	CaughtUp  bool          // the server's log is close behind the leader's
+	StableFor time.Duration // how long the server has been healthy without interruption
 	DeadFor   time.Duration // how long gossip and probes have failed; 0 = not dead
-	// Remove is why the server must leave the configuration: an operator removed it, a
-	// newer instance replaces it, or it has left. Empty if it stays. Such a removal may
-	// reduce the number of voters below the floor.
+	// Remove is why the server must leave the configuration: an operator removed it, a newer instance replaces it, or
+	// it has left. Empty if it stays. Such a removal may reduce the number of voters below Input.Floor.
 	Remove string
-	// Unfit is why the server gets no vote. It hands over one that it has if a standby can take it.
-	// Empty if it may vote.
+	// Unfit is why the server should not vote, or empty if it may. An unfit standby is not promoted. An unfit voter
+	// hands over its vote if a standby can take it.
 	Unfit string
-	Away  bool // it may be stopped at any time: it gets neither a vote nor leadership, but keeps its vote
-	Slow  bool // it never gets leadership, and is a last resort unless its zone needs a vote
-	// LastResort means that it gets a vote only to replace another, and only if no other standby can.
+	Away  bool // the server may stop at any time: it keeps its vote, but is not promoted or made leader
+	Slow  bool // the server is never made leader, and is promoted last unless its zone needs a voter
+	// LastResort means that the server is promoted only to replace a voter, and only if no other standby can.
 	LastResort bool
-	// Unannounced means that its zone is not known yet, as just after a bootstrap.
+	// Unannounced means that the server has not registered yet, as just after a bootstrap, so its zone is unknown.
 	Unannounced bool
 }
 
-func (s Server) lastResort() bool { return s.LastResort || s.Slow }
+func (s Server) isLastResort() bool { return s.LastResort || s.Slow }
 
 // Input is everything that a plan depends on.
 type Input struct {
 	Servers           []Server
 	Leader            string        // id of the planning server
 	MaxVoters         int           // the cluster's max_voters
-	Floor             int           // 1 or 3: the number of voters that only a removal can undercut
+	Floor             int           // minimum number of voters, 1 or 3; only Server.Remove can go below it
 	StabilizationTime time.Duration // how long a standby must be healthy, or a voter dead, before a change
 	DeadServerTimeout time.Duration // when a dead server without replacement is removed; 0 = never
 }
@@ -49,11 +48,11 @@ type Action string
 
 // The actions.
 const (
-	AddNonvoter Action = "add"      // add it to the configuration without a vote
-	Promote     Action = "promote"  // give it a vote
-	Demote      Action = "demote"   // remove its vote, keep it as a standby
-	Remove      Action = "remove"   // remove it from the configuration
-	Transfer    Action = "transfer" // transfer leadership to it
+	AddNonvoter Action = "add"      // add the server to the configuration as a standby
+	Promote     Action = "promote"  // make the standby a voter
+	Demote      Action = "demote"   // make the voter a standby
+	Remove      Action = "remove"   // remove the server from the configuration
+	Transfer    Action = "transfer" // transfer leadership to the server
 )
 
 // Change is one change to the raft configuration.
@@ -66,7 +65,7 @@ type Change struct {
 // Target returns the desired number of voters.
 func Target(in Input) int { return newPlan(in).target }
 
-func odd(n int) int { return n - (n+1)%2 }
+func floorOdd(n int) int { return n - (n+1)%2 }
 
 // Plan returns the next change, or false if nothing needs to change. It must be called again once
 // the change is committed. Without a majority of healthy voters, which could not commit a
@@ -88,15 +87,15 @@ func Plan(in Input) (Change, bool) {
 
 // plan is the sorted input with derived counts.
 type plan struct {
-	in       Input
-	servers  []Server // by id
-	leader   Server
-	target   int
-	zonal    bool // healthy servers can form a set of voters that survives the loss of any zone
-	voters   int
-	healthy  int      // healthy voters
-	zones    byZone   // voters by zone
-	standbys []Server // servers that may be promoted, best first
+	in                 Input
+	servers            []Server // by id
+	leader             Server
+	target             int
+	canSurviveZoneLoss bool // healthy servers can form a set of voters that survives the loss of any zone
+	voters             int
+	healthy            int      // healthy voters
+	zones              byZone   // voters by zone
+	standbys           []Server // servers that may be promoted, best first
 }
 
 func newPlan(in Input) *plan {
@@ -107,7 +106,7 @@ func newPlan(in Input) *plan {
 	for i := range p.servers {
 		s := &p.servers[i]
 		if s.ID == in.Leader {
-			s.Healthy = true // it is running this plan
+			s.Healthy = true // the leader is running this plan, so it works
 			p.leader = *s
 		}
 		if !s.Member || !s.Voter {
@@ -128,10 +127,10 @@ func newPlan(in Input) *plan {
 		}
 	}
 	p.setTarget()
-	next := min(p.target, odd(p.voters+2))
-	crowds := func(s Server) bool { return p.crowds(staying[s.Zone]+1, next) }
+	next := min(p.target, floorOdd(p.voters+2))
+	overloadsZone := func(s Server) bool { return p.overloadsZone(staying[s.Zone]+1, next) }
 	slices.SortStableFunc(p.standbys, func(a, b Server) int {
-		return cmp.Or(compare(crowds(a), crowds(b)), compare(a.lastResort(), b.lastResort()),
+		return cmp.Or(compareBools(overloadsZone(a), overloadsZone(b)), compareBools(a.isLastResort(), b.isLastResort()),
 			cmp.Compare(staying[a.Zone], staying[b.Zone]))
 	})
 	return p
@@ -170,7 +169,7 @@ func (p *plan) removeLeaving() (Change, bool) {
 			leaving = append(leaving, s)
 		}
 	}
-	slices.SortStableFunc(leaving, func(a, b Server) int { return cmp.Compare(rank(a), rank(b)) })
+	slices.SortStableFunc(leaving, func(a, b Server) int { return cmp.Compare(removalOrder(a), removalOrder(b)) })
 	for _, s := range leaving {
 		if s.ID == p.in.Leader {
 			if to, ok := p.successor(); ok {
@@ -188,7 +187,7 @@ func (p *plan) removeLeaving() (Change, bool) {
 	return Change{}, false
 }
 
-func rank(s Server) int {
+func removalOrder(s Server) int {
 	switch {
 	case s.Voter && !s.Healthy:
 		return 0
@@ -215,21 +214,21 @@ func (p *plan) fill() (Change, bool) {
 	if p.voters >= p.target || len(p.standbys) == 0 || !p.hasQuorum(1, 1) {
 		return Change{}, false
 	}
-	// A voter that the state does not know may have been removed just before the last leader failed. If the
-	// standbys were promoted beside it, none would be left to replace it.
+	// Treat an unhealthy voter that the state does not list as dead: it may have been removed just before the last
+	// leader failed. If the standbys were promoted now, none would be left to replace it.
 	unknown := func(s Server) bool { return s.Voter && s.Unannounced && !s.Healthy }
-	_, dead := p.dead()
+	_, dead := p.longestDeadVoter()
 	dead = dead || slices.ContainsFunc(p.servers, unknown)
-	if p.voters%2 == 1 && p.voters >= p.in.Floor && (len(p.standbys) < 2 || p.standbys[1].lastResort() || dead) {
+	if p.voters%2 == 1 && p.voters >= p.in.Floor && (len(p.standbys) < 2 || p.standbys[1].isLastResort() || dead) {
 		return Change{}, false
 	}
 	reason := fmt.Sprintf("%d of %d voters", p.voters, p.target)
 	return Change{Promote, p.standbys[0].ID, reason}, true
 }
 
-// dead returns the voter that has been dead for the longest time, if that is at least
+// longestDeadVoter returns the voter that has been dead for the longest time, if that is at least
 // StabilizationTime.
-func (p *plan) dead() (Server, bool) {
+func (p *plan) longestDeadVoter() (Server, bool) {
 	var dead []Server
 	for _, s := range p.servers {
 		if s.Member && s.Voter && !s.Healthy && s.DeadFor > 0 && s.DeadFor >= p.in.StabilizationTime {
@@ -245,12 +244,12 @@ func (p *plan) dead() (Server, bool) {
 // replaceDead demotes a dead voter that a standby can replace; fill then promotes the
 // standby. With an even number of voters, fill has already done so.
 func (p *plan) replaceDead() (Change, bool) {
-	dead, ok := p.dead()
+	dead, ok := p.longestDeadVoter()
 	if !ok || len(p.standbys) == 0 || p.voters%2 == 0 || !p.canLose(dead) {
 		return Change{}, false
 	}
 	reason := fmt.Sprintf("dead for %v", dead.DeadFor)
-	if next := p.standbys[0]; next.Zone == dead.Zone || !p.crowds(p.zones[next.Zone]+1, p.voters) {
+	if next := p.standbys[0]; next.Zone == dead.Zone || !p.overloadsZone(p.zones[next.Zone]+1, p.voters) {
 		reason += ", " + next.ID + " replaces it"
 	}
 	return Change{Demote, dead.ID, reason}, true
@@ -260,8 +259,8 @@ func (p *plan) replaceDead() (Change, bool) {
 // those in the zone with the most voters.
 func (p *plan) shrink() (Change, bool) {
 	want := p.target
-	if s, ok := p.unfit(); ok && s.ID != p.in.Leader && p.voters%2 == 0 {
-		want = min(want, max(p.voters-1, p.in.Floor)) // a standby has just taken its vote
+	if s, ok := p.unfitVoter(); ok && s.ID != p.in.Leader && p.voters%2 == 0 {
+		want = min(want, max(p.voters-1, p.in.Floor)) // a standby has just been promoted in place of the unfit voter
 	}
 	if p.voters <= want {
 		return Change{}, false
@@ -275,23 +274,23 @@ func (p *plan) shrink() (Change, bool) {
 	if len(spare) == 0 {
 		return Change{}, false
 	}
-	crowds := func(s Server) bool { return p.crowds(p.zones[s.Zone], odd(p.voters-1)) }
+	overloadsZone := func(s Server) bool { return p.overloadsZone(p.zones[s.Zone], floorOdd(p.voters-1)) }
 	worst := slices.MaxFunc(spare, func(a, b Server) int {
-		return cmp.Or(compare(!a.Healthy, !b.Healthy), cmp.Compare(a.DeadFor, b.DeadFor),
-			compare(a.Unfit != "", b.Unfit != ""), compare(crowds(a), crowds(b)),
-			compare(a.Away, b.Away), compare(a.lastResort(), b.lastResort()),
+		return cmp.Or(compareBools(!a.Healthy, !b.Healthy), cmp.Compare(a.DeadFor, b.DeadFor),
+			compareBools(a.Unfit != "", b.Unfit != ""), compareBools(overloadsZone(a), overloadsZone(b)),
+			compareBools(a.Away, b.Away), compareBools(a.isLastResort(), b.isLastResort()),
 			cmp.Compare(p.zones[a.Zone], p.zones[b.Zone]), cmp.Compare(a.ID, b.ID))
 	})
 	reason := fmt.Sprintf("%d voters, %d needed", p.voters, want)
-	if votes := p.zones[worst.Zone]; p.zonal && 2*votes >= p.voters {
+	if votes := p.zones[worst.Zone]; p.canSurviveZoneLoss && 2*votes >= p.voters {
 		reason = fmt.Sprintf("zone %q has %d of %d voters, so its loss would stop the cluster",
 			worst.Zone, votes, p.voters)
 	}
 	return Change{Demote, worst.ID, cmp.Or(worst.Unfit, reason)}, true
 }
 
-// compare orders false before true.
-func compare(a, b bool) int {
+// compareBools orders false before true.
+func compareBools(a, b bool) int {
 	switch {
 	case a == b:
 		return 0

@@ -12,16 +12,16 @@ const zonesMin = 3
 // byZone counts servers by their zones.
 type byZone map[string]int
 
-// safeSize returns the largest odd number of these servers, up to limit, of which no zone has a
-// majority. It returns 0 if there is none.
+// safeSize returns the largest odd number of voters, up to limit, that can be chosen from these servers so that no
+// zone has a majority. It returns 0 if there is no such number.
 func (z byZone) safeSize(limit int) int {
-	// Only the largest zone can be in the way: the others must make a majority without it.
+	// Only the largest zone limits the size: the other zones must form a majority without it.
 	all, largest := 0, 0
 	for _, zone := range slices.Sorted(maps.Keys(z)) {
 		all += z[zone]
 		largest = max(largest, z[zone])
 	}
-	size := odd(min(limit, all, 2*(all-largest)))
+	size := floorOdd(min(limit, all, 2*(all-largest)))
 	if len(z) < zonesMin || size < zonesMin {
 		return 0
 	}
@@ -33,9 +33,9 @@ func (z byZone) safeSize(limit int) int {
 func (p *plan) setTarget() {
 	members := 0
 	all := byZone{}       // servers that vote or may vote
-	preferred := byZone{} // voters, and the standbys that may increase their number
-	usable := byZone{}    // voters, and the standbys that may replace one
-	well := byZone{}      // the usable ones that are healthy and may vote
+	preferred := byZone{} // voters, and the standbys that may become additional voters
+	usable := byZone{}    // voters, and the standbys that may replace a voter
+	healthy := byZone{}   // the usable servers that are healthy and may vote
 	for _, s := range p.servers {
 		if !s.Member || s.Remove != "" || (!s.Voter && s.Unfit != "") {
 			continue
@@ -45,37 +45,37 @@ func (p *plan) setTarget() {
 		if !s.Voter && !p.mayPromote(s) {
 			continue
 		}
-		if s.Voter || !s.lastResort() {
+		if s.Voter || !s.isLastResort() {
 			preferred[s.Zone]++
 		}
 		if s.Voter || !s.LastResort || p.voters%2 == 0 {
 			usable[s.Zone]++
 			if s.Healthy && s.Unfit == "" {
-				well[s.Zone]++
+				healthy[s.Zone]++
 			}
 		}
 	}
-	p.target = max(odd(min(p.in.MaxVoters, members)), p.in.Floor, 1)
+	p.target = max(floorOdd(min(p.in.MaxVoters, members)), p.in.Floor, 1)
 	if p.target < zonesMin || len(all) < zonesMin {
 		return
 	}
-	present := min(p.target, max(odd(p.voters+1), zonesMin))
+	present := min(p.target, max(floorOdd(p.voters+1), zonesMin))
 	unknown := func(s Server) bool { return s.Member && s.Voter && s.Unannounced && s.Remove == "" }
-	if len(well) < zonesMin || slices.ContainsFunc(p.servers, unknown) {
+	if len(healthy) < zonesMin || slices.ContainsFunc(p.servers, unknown) {
 		p.target = present // until the third zone is back, or the zones of all voters are known
 		return
 	}
-	p.zonal = true
+	p.canSurviveZoneLoss = true
 	p.target = max(preferred.safeSize(p.target), usable.safeSize(present))
 }
 
-// crowds reports whether so many votes in one zone are a majority of size voters, although that can
-// be avoided.
-func (p *plan) crowds(votes, size int) bool { return p.zonal && votes > size/2 }
+// overloadsZone reports whether a zone with the given number of votes would have an avoidable majority. size is
+// the total number of voters.
+func (p *plan) overloadsZone(votes, size int) bool { return p.canSurviveZoneLoss && votes > size/2 }
 
-// spread moves a vote to a zone with fewer voters: it promotes a standby there, and shrink then
-// demotes a voter in the zone with the most. Unless that zone has a majority, it waits until all
-// voters are healthy, and takes no slow standby.
+// spread moves a vote to a zone with fewer voters: it promotes a standby there, and shrink then demotes a voter in
+// the zone with the most. The move is urgent only if one zone has a majority. Otherwise spread waits until all
+// voters are healthy, and promotes no slow standby.
 func (p *plan) spread() (Change, bool) {
 	if p.voters != p.target || p.voters%2 == 0 {
 		return Change{}, false
@@ -86,7 +86,7 @@ func (p *plan) spread() (Change, bool) {
 				continue
 			}
 			from, to := p.zones[s.Zone], p.zones[standby.Zone]
-			needed := p.crowds(from, p.voters)
+			needed := p.overloadsZone(from, p.voters)
 			harmless := p.healthy == p.voters && !standby.Slow
 			if from > to+1 && (needed || harmless) {
 				reason := fmt.Sprintf("zone %q has %d voters, zone %q has %d", s.Zone, from, standby.Zone, to)

@@ -146,7 +146,7 @@ func TestMoreServersNeverWeaken(t *testing.T) {
 	})
 }
 
-// The founders announce themselves one by one. Those that have not done so yet share no zone.
+// The bootstrap servers register one by one. Those that have not done so yet share no zone.
 func TestUnannouncedFoundersKeepTheirVotes(t *testing.T) {
 	in := Input{Leader: "n1", MaxVoters: 5, Floor: 3, Servers: []Server{
 		{ID: "n1", Member: true, Voter: true, Healthy: true, Unannounced: true},

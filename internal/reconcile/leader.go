@@ -10,19 +10,19 @@ import (
 	"github.com/holdfast-cluster/holdfast/scheduler"
 )
 
-// Clock returns the cluster time, and since when the leader's clock has run without discarding any
-// (docs/internals/rules.md#s13).
+// Clock returns the cluster time as now. steady is the cluster time at which the leader's clock started, or last
+// skipped a pause of the process (docs/internals/rules.md#s13).
 type Clock func() (now, steady placement.Time)
 
-// Evidence is what the leader knows besides the state, probes, leases and loads.
+// Evidence provides what the leader knows outside the replicated state, apart from [Probes], leases and [Loads].
 type Evidence interface {
 	// Gossiping returns the instances that are alive according to gossip.
 	Gossiping() map[string]bool
-	// CutOff reports whether no majority of the voters has answered its last probe.
+	// CutOff reports whether the leader's latest probes have failed to reach a majority of the voters.
 	CutOff(*fsm.View) bool
 	// Facts returns the telemetry of all nodes. While nothing changes, it returns the same table.
 	Facts() placement.Facts
-	// Standings returns what nodes say about their copies of chains with acks, or nil if none has spoken.
+	// Standings returns the status reports of the databases' replicas, or nil if no node has sent any.
 	Standings(*placement.View) placement.Standings
 }
 
@@ -36,28 +36,29 @@ type Config struct {
 	Registry *scheduler.Registry
 	Plan     PlanFunc
 
-	// Apart reports whether the passes must not call a scorer. The caller then plans with [Leader.NewPlanning].
+	// Apart reports whether a scorer must run on a separate goroutine, because it may hang. Rounds then skip the
+	// scheduler, and the caller plans with [Leader.NewPlanning].
 	Apart func(scheduler.PlacementScorer) bool
 	// OwnerScores replaces [scheduler.WithOwnerScores]. While the scores are not current, owners are not balanced.
 	OwnerScores func(scheduler.Input) (v *placement.View, current bool)
 }
 
-// Leader decides for one term.
+// Leader decides which entries the raft leader proposes during one term. It performs no I/O.
 type Leader struct {
 	Probes *Probes
 	Leases *lessor.Leases
 	Loads  *Loads
 
 	cfg   Config
-	stage stage // the next one
+	stage stage // the next stage to run
 
-	observing    observing
-	owning       owning
+	observeState observeState
+	ownerState   ownerState
 	planning     *Planning
-	ticking      ticking
+	tickState    tickState
 	loadLog      *LoadLog
 	primaries    primaries.Planner
-	primariesDue placement.Time // when a chain with acks needs the next pass; Never = none does
+	primariesDue placement.Time // when a database needs the next round; Never = none is waiting
 }
 
 // New returns the leader of a term whose first entry is committed.
@@ -69,12 +70,12 @@ func New(cfg Config) *Leader {
 		Unreachable: func(n *placement.Node) bool { return l.Probes.Of(n).Failures > 0 },
 	})
 	l.planning = l.NewPlanning(cfg.Plan)
-	l.ticking.committed = l.now()
+	l.tickState.committedAt = l.now()
 	l.loadLog = NewLoadLog(l.now())
 	return l
 }
 
-// stage is a part of a pass. It proposes at most one entry.
+// stage is one step of a round. Each run of a stage proposes at most one entry.
 type stage int
 
 const (
@@ -87,25 +88,25 @@ const (
 	stageEnd
 )
 
-// Proposal is an entry for the log. One without operations only commits the time.
+// Proposal is an entry for the log. A proposal without operations is a tick: it only commits the cluster time.
 type Proposal struct {
-	fsm.Batch           // with Ops, Term and ConfigAt
-	View      *fsm.View // the state in which it was decided
+	fsm.Batch           // only Ops, Term and ConfigAt are set
+	View      *fsm.View // the state on which the proposal is based
 
-	Decisions []placement.Decision // one for each operation, if they are the scheduler's
-	Expiries  []lessor.Expiry      // the leases that it ends
+	Decisions []placement.Decision // the scheduler's decisions, one per operation; nil in other stages
+	Expiries  []lessor.Expiry      // the leases that the entry ends
 
-	stage     stage
-	more      bool                    // chains may get an owner in the state after it
-	measured  []placement.ChainID     // whose loads it sets
-	undecided []placement.Incarnation // not renewed until this or a later entry is committed
+	stage          stage
+	moreOwners     bool                    // more chains may get an owner once the entry is applied
+	measuredChains []placement.ChainID     // the chains whose loads the entry sets
+	undecided      []placement.Incarnation // processes that cannot renew until this or a later entry commits
 }
 
-// Next returns the next entry of the pass. The caller proposes it, and calls [Leader.Settle] before it calls
-// Next again. At the end of a pass Next returns nil, and the call after that begins another.
+// Next returns the next entry of the round. The caller proposes it, and calls [Leader.Settle] before calling Next
+// again. At the end of a round Next returns nil, and the following call begins a new round.
 func (l *Leader) Next() *Proposal {
 	for l.stage != stageEnd {
-		if l.stage == stagePlan && l.ownersFirst() {
+		if l.stage == stagePlan && l.shouldRepeatOwners() {
 			l.stage = stageOwners
 		}
 		current := l.stage
@@ -148,23 +149,23 @@ func (l *Leader) Settle(p *Proposal, results []fsm.Result, err error) (pause boo
 		l.planning.Settle(p, results)
 	}
 	if err != nil {
-		l.Loads.again(p.measured)
+		l.Loads.requeue(p.measuredChains)
 		return true
 	}
-	l.ticking.committed = l.now()
+	l.tickState.committedAt = l.now()
 	accepted := slices.ContainsFunc(results, func(r fsm.Result) bool { return r.OK() })
-	if p.more && accepted && l.cfg.View().Revision != p.View.Revision {
-		l.owning.more = true
+	if p.moreOwners && accepted && l.cfg.View().Revision != p.View.Revision {
+		l.ownerState.hasMoreWork = true
 	}
 	return p.stage == stagePrimaries && !accepted
 }
 
-// Wake returns when the next pass is due if neither the state nor the evidence changes. It may have passed.
+// Wake returns when the next round is due if neither the state nor the evidence changes. The time may be in the past.
 func (l *Leader) Wake() placement.Time {
-	if l.planning.more {
-		return l.planning.at
+	if l.planning.hasMoreChains {
+		return l.planning.lastPassAt
 	}
-	tick := l.now() + placement.Time(l.cfg.View().Config.TickInterval) // Add would take time 0 for Never
+	tick := l.now() + placement.Time(l.cfg.View().Config.TickInterval) // not Time.Add, which treats time 0 as Never
 	return Earlier(tick, l.primariesDue)
 }
 
@@ -181,9 +182,9 @@ func (l *Leader) now() placement.Time {
 	return now
 }
 
-// fenced returns a proposal that is valid only in this term and the configuration of the view
-// (docs/internals/rules.md#s11), or nil without operations.
-func (l *Leader) fenced(view *fsm.View, ops []fsm.Op) *Proposal {
+// fencedProposal returns a proposal that the state machine accepts only in this term, and only while the
+// configuration is that of view (docs/internals/rules.md#s11). It returns nil if ops is empty.
+func (l *Leader) fencedProposal(view *fsm.View, ops []fsm.Op) *Proposal {
 	if len(ops) == 0 {
 		return nil
 	}

@@ -13,17 +13,17 @@ import (
 // LoadsEvery is the minimum time between two log entries with loads.
 const LoadsEvery = 10 * time.Second
 
-// LoadLog decides which measured loads go into the log, and computes their slow averages
-// (docs/concepts/scoring.md#measured-load). A new leader's LoadLog goes on from the committed averages.
-// It must be used by one goroutine.
+// LoadLog decides which measured loads go into the log, and computes their moving averages
+// (docs/concepts/scoring.md#measured-load). A new leader's LoadLog continues from the committed averages. It is
+// not safe for concurrent use.
 type LoadLog struct {
-	chains  map[placement.ChainID]*trackedLoad
-	unsent  map[placement.ChainID]bool // chains whose load or average must be committed
-	checked placement.Time             // when an entry was last proposed, or the term began
-	stepped placement.Time             // when the averages last advanced
-	settled bool                       // the averages are as near to their loads as matters
-	noise   float64                    // the slow average of how far the median node is from its own, as a share
-	began   placement.Time             // the term
+	chains     map[placement.ChainID]*trackedLoad
+	unsent     map[placement.ChainID]bool // chains whose load or average must be committed
+	proposedAt placement.Time             // when an entry was last proposed, or the term began
+	updatedAt  placement.Time             // when the averages were last updated
+	converged  bool                       // the averages have reached the latest loads, and need no updates
+	noise      float64                    // how far the median node's load usually is from its average, as a share
+	termStart  placement.Time             // when the term began
 }
 
 // NewLoadLog returns the LoadLog of a term that begins now. It proposes nothing for [LoadsEvery], so that
@@ -31,22 +31,22 @@ type LoadLog struct {
 func NewLoadLog(now placement.Time) *LoadLog {
 	return &LoadLog{
 		chains: map[placement.ChainID]*trackedLoad{}, unsent: map[placement.ChainID]bool{},
-		began: now, checked: now, stepped: now,
+		termStart: now, proposedAt: now, updatedAt: now,
 	}
 }
 
 // Ready reports whether [LoadLog.Next] may be called.
-func (l *LoadLog) Ready(now placement.Time) bool { return now.Sub(l.checked) >= LoadsEvery }
+func (l *LoadLog) Ready(now placement.Time) bool { return now.Sub(l.proposedAt) >= LoadsEvery }
 
 // Wake returns when [LoadLog.Next] has something to do without new loads, or Never.
 func (l *LoadLog) Wake(v *placement.View) placement.Time {
 	switch {
 	case len(l.unsent) > 0:
-		return l.checked.Add(LoadsEvery)
-	case l.settled || halfLifeOf(v) == 0 || v.Averages.Chains == nil:
+		return l.proposedAt.Add(LoadsEvery)
+	case l.converged || halfLifeOf(v) == 0 || v.Averages.Chains == nil:
 		return placement.Never
 	}
-	return max(l.stepped.Add(stepOf(v)), l.checked.Add(LoadsEvery))
+	return max(l.updatedAt.Add(updateInterval(v)), l.proposedAt.Add(LoadsEvery))
 }
 
 // Next takes the loads that have been measured since the last call. It returns the operation to commit, or
@@ -54,20 +54,20 @@ func (l *LoadLog) Wake(v *placement.View) placement.Time {
 func (l *LoadLog) Next(v *placement.View, now placement.Time, measured map[placement.ChainID]int64) (
 	fsm.Body, []placement.ChainID,
 ) {
-	if l.settled || halfLifeOf(v) == 0 {
-		l.stepped = now // no average has changed in the time before
+	if l.converged || halfLifeOf(v) == 0 {
+		l.updatedAt = now // the averages were at rest, so the time since their last update must not count
 	}
 	l.record(v, now, measured)
 	variation := v.Averages.Variation
-	if halfLifeOf(v) > 0 && !l.settled && now.Sub(l.stepped) >= stepOf(v) {
-		variation = l.step(v, now)
+	if halfLifeOf(v) > 0 && !l.converged && now.Sub(l.updatedAt) >= updateInterval(v) {
+		variation = l.updateAverages(v, now)
 	}
-	body := l.take(v)
+	body := l.takeUnsent(v)
 	body.Variation = variation
 	if len(body.Chains) == 0 && (variation == 0) == (v.Averages.Variation == 0) {
 		return nil, nil
 	}
-	l.checked = now
+	l.proposedAt = now
 	if halfLifeOf(v) == 0 {
 		return &fsm.SetLoads{Chains: body.Chains, Loads: body.Loads}, body.Chains
 	}
@@ -79,13 +79,13 @@ func (l *LoadLog) record(v *placement.View, now placement.Time, measured map[pla
 	if len(measured) == 0 {
 		return
 	}
-	l.settled = false
+	l.converged = false
 	for _, id := range slices.Sorted(maps.Keys(measured)) {
 		t := l.chains[id]
 		if _, known := v.Measured(id); !known || halfLifeOf(v) == 0 {
-			t = &trackedLoad{average: float64(measured[id])} // a first load counts at once
+			t = &trackedLoad{average: float64(measured[id])} // the average starts at the measured load
 			if !known {
-				t.first = now
+				t.startedAt = now
 			}
 			l.chains[id] = t
 		} else if t == nil {
@@ -102,7 +102,7 @@ func (l *LoadLog) record(v *placement.View, now placement.Time, measured map[pla
 	}
 }
 
-// resume begins to track a measured chain where the state is.
+// resume starts to track a chain from its committed load and average.
 func (l *LoadLog) resume(v *placement.View, id placement.ChainID) *trackedLoad {
 	load, _ := v.Measured(id)
 	average, _ := v.Averages.Chains.Get(id)
@@ -110,8 +110,9 @@ func (l *LoadLog) resume(v *placement.View, id placement.ChainID) *trackedLoad {
 	return l.chains[id]
 }
 
-// take returns as much of what is unsent as fits one entry. Loads that hand-overs wait for come first.
-func (l *LoadLog) take(v *placement.View) *fsm.SetAverages {
+// takeUnsent returns an operation with as many unsent loads as fit into one entry, and marks them as sent. Urgent
+// loads come first.
+func (l *LoadLog) takeUnsent(v *placement.View) *fsm.SetAverages {
 	var urgent, others []placement.ChainID
 	for _, id := range slices.Sorted(maps.Keys(l.unsent)) {
 		switch _, measured := v.Measured(id); {
@@ -119,7 +120,7 @@ func (l *LoadLog) take(v *placement.View) *fsm.SetAverages {
 			urgent = append(urgent, id)
 		case measured:
 			others = append(others, id)
-		default: // it has been deleted
+		default: // the chain has been deleted
 			delete(l.unsent, id)
 		}
 	}
@@ -132,7 +133,7 @@ func (l *LoadLog) take(v *placement.View) *fsm.SetAverages {
 		}
 		t := l.chains[id]
 		load, _ := v.Measured(id)
-		if t.urgent || t.outdates(load.Value) {
+		if t.urgent || t.isFarFrom(load.Value) {
 			load.Value = t.latest
 		}
 		body.Chains = append(body.Chains, id)

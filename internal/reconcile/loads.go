@@ -10,15 +10,15 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// Loads are the loads that nodes have sent in this term (docs/concepts/scoring.md#measured-load). Only
-// what the leader commits of them counts. They are safe for concurrent use.
+// Loads collects the loads of chains that nodes have sent in this term (docs/concepts/scoring.md#measured-load). A
+// load affects placement only once the leader has committed it. Loads is safe for concurrent use.
 type Loads struct {
 	mu     sync.Mutex
 	chains map[placement.ChainID]nodeLoads
 	fresh  map[placement.ChainID]bool // chains with loads that were not yet compared with the state
 }
 
-// nodeLoads is what each node has said about one chain.
+// nodeLoads is the load of one chain, as each node last reported it.
 type nodeLoads map[placement.NodeID]int64
 
 func newLoads() *Loads {
@@ -39,8 +39,8 @@ func (l *Loads) Record(view *fsm.View, node placement.NodeID, id placement.Chain
 	l.fresh[id] = true
 }
 
-// take returns the loads of the chains that have fresh ones.
-func (l *Loads) take(view *fsm.View) map[placement.ChainID]int64 {
+// takeFresh returns the loads of the chains that were reported or requeued since the last call.
+func (l *Loads) takeFresh(view *fsm.View) map[placement.ChainID]int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	measured := map[placement.ChainID]int64{}
@@ -58,8 +58,8 @@ func (l *Loads) take(view *fsm.View) map[placement.ChainID]int64 {
 	return measured
 }
 
-// loadOf returns the load of c: what its owner says or, if it needs none, the mean of what the
-// holders say. It deletes what other nodes have said.
+// loadOf returns the load of a chain: the owner's report or, if the chain needs no owner, the mean of the holders'
+// reports. It deletes the reports of nodes that no longer hold the chain.
 func loadOf(c *placement.Chain, o *placement.Owner, from nodeLoads) (load int64, ok bool) {
 	maps.DeleteFunc(from, func(node placement.NodeID, _ int64) bool { return c.Holder(node) == nil })
 	if len(from) == 0 || (c.Spec.Owned && o.Vacant()) {
@@ -75,8 +75,8 @@ func loadOf(c *placement.Chain, o *placement.Owner, from nodeLoads) (load int64,
 	return load, true
 }
 
-// again marks chains whose load must be compared again.
-func (l *Loads) again(chains []placement.ChainID) {
+// requeue makes takeFresh return these chains again, because the entry with their loads may have been lost.
+func (l *Loads) requeue(chains []placement.ChainID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, id := range chains {
@@ -89,10 +89,10 @@ func (l *Leader) commitLoads(view *fsm.View, now placement.Time) *Proposal {
 	if view.FeatureLevel < feature.Loads || !l.loadLog.Ready(now) {
 		return nil
 	}
-	body, chains := l.loadLog.Next(&view.View, now, l.Loads.take(view))
+	body, chains := l.loadLog.Next(&view.View, now, l.Loads.takeFresh(view))
 	if body == nil {
 		return nil
 	}
-	l.owning.balanced = 0 // hand-overs come before moves
-	return &Proposal{Batch: fsm.Batch{Term: l.cfg.Term, Ops: []fsm.Op{l.op("measured", body)}}, measured: chains}
+	l.ownerState.balancedAt = 0 // balance owners with the new loads before the scheduler moves copies
+	return &Proposal{Batch: fsm.Batch{Term: l.cfg.Term, Ops: []fsm.Op{l.op("measured", body)}}, measuredChains: chains}
 }

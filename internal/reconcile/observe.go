@@ -7,34 +7,34 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// copiesEvery is the minimum time between two searches for copies that have been unreachable for too
-// long. Each looks at all chains of a node, which may be many.
-const copiesEvery = time.Second
+// lostCopySearchInterval is the minimum time between two searches for copies that have been unreachable for too
+// long. A search is costly, because it visits every chain of an unreachable node.
+const lostCopySearchInterval = time.Second
 
-// observing tracks the comparisons of probes and gossip with the state.
-type observing struct {
-	at       placement.Time // of the last one
-	news     bool           // there is new evidence since then
-	searched placement.Time // when all copies on unreachable nodes were last examined
+// observeState is what the observation stage remembers between rounds.
+type observeState struct {
+	lastRun        placement.Time // when the stage last compared probes and gossip with the state
+	hasNewEvidence bool           // a probe has ended or gossip has changed since the last run
+	lastCopySearch placement.Time // when all copies on unreachable nodes were last examined
 
 	overloads Overloads
 }
 
-// Notify tells the next pass that a probe has ended, or that gossip has changed.
-func (l *Leader) Notify() { l.observing.news = true }
+// Notify tells the next round that a probe has ended, or that gossip has changed.
+func (l *Leader) Notify() { l.observeState.hasNewEvidence = true }
 
 // observe proposes the observations that contradict the state: changed states of nodes, copies that have
 // been unreachable for too long, and overloads.
 func (l *Leader) observe(view *fsm.View, now placement.Time) *Proposal {
-	o := &l.observing
-	if !o.news && now.Sub(o.at) < view.Config.TickInterval {
+	o := &l.observeState
+	if !o.hasNewEvidence && now.Sub(o.lastRun) < view.Config.TickInterval {
 		return nil
 	}
-	o.news = false
-	o.at = now
-	search := now.Sub(o.searched) >= copiesEvery
+	o.hasNewEvidence = false
+	o.lastRun = now
+	search := now.Sub(o.lastCopySearch) >= lostCopySearchInterval
 	if search {
-		o.searched = now
+		o.lastCopySearch = now
 	}
 	_, steady := l.cfg.Clock()
 	gossiping := l.cfg.Evidence.Gossiping()
@@ -44,7 +44,7 @@ func (l *Leader) observe(view *fsm.View, now placement.Time) *Proposal {
 		seen := l.Probes.Of(n)
 		state := nextState(n, seen, gossiping[n.Instance], view.Config.SickAfter)
 		switch {
-		case cutOff && seen.Silent && !seen.conclusive(): // this node will hand over before it blames the others
+		case cutOff && seen.Silent && !seen.isUnreachable(): // the leader's own link may be at fault; let it hand over first
 		case state != n.State:
 			ops = append(ops, l.changeState(view, n, state, seen)...)
 		case search && mayLose(n, view.Usage(id), seen, now.Sub(steady)):
@@ -52,17 +52,18 @@ func (l *Leader) observe(view *fsm.View, now placement.Time) *Proposal {
 				ops = append(ops, l.op("unreachable for the repair delay", lost))
 			}
 		}
-		return len(ops) < fsm.BatchOpsMax-1 // a node may need two
+		return len(ops) < fsm.BatchOpsMax-1 // the next node may need two operations
 	})
-	changes, _ := o.overloads.Next(view, l.cfg.Evidence.Facts(), now) // the next tick is soon enough
+	changes, _ := o.overloads.Next(view, l.cfg.Evidence.Facts(), now) // no wake-up is needed: this stage runs often enough
 	for _, change := range changes[:min(len(changes), fsm.BatchOpsMax-len(ops))] {
 		ops = append(ops, l.op(string(change.Kind), change))
 	}
-	return l.fenced(view, ops)
+	return l.fencedProposal(view, ops)
 }
 
-// changeState returns the operations that give a node another state. A lease may expire counted from the time of
-// their entry, so renewals stop first (docs/concepts/ownership.md).
+// changeState returns the operations that change a node's state, such as from alive to suspect. It first blocks
+// the node's lease renewals, because the lease's expiry may be counted from the time of this entry. A renewal
+// after that time would outlast the expiry (docs/concepts/ownership.md).
 func (l *Leader) changeState(view *fsm.View, n *placement.Node, state placement.NodeState, seen Probed) []fsm.Op {
 	l.Leases.Block(n.Incarnation)
 	observe := &fsm.Observe{Node: n.ID, Incarnation: n.Incarnation, State: state}
@@ -106,14 +107,16 @@ func nextState(n *placement.Node, r Probed, gossips bool, sickAfter time.Duratio
 	return n.State
 }
 
+// worseState returns the state of a node whose last probe has failed. One failure makes a live node suspect. After
+// repeated failures, the node is dead if gossip has lost it too, and otherwise sick once sickAfter has passed.
 func worseState(state placement.NodeState, r Probed, gossips bool, sickAfter time.Duration) placement.NodeState {
 	failing := r.lastFailed.Sub(r.firstFailed)
 	switch {
-	case !gossips && r.conclusive():
+	case !gossips && r.isUnreachable():
 		return placement.NodeDead
 	case state == placement.NodeDead:
 		return state
-	case gossips && r.conclusive() && failing >= sickAfter:
+	case gossips && r.isUnreachable() && failing >= sickAfter:
 		return placement.NodeSick
 	case state == placement.NodeAlive:
 		return placement.NodeSuspect
@@ -121,8 +124,9 @@ func worseState(state placement.NodeState, r Probed, gossips bool, sickAfter tim
 	return state
 }
 
-// mayLose reports whether this leader itself has evidence that a node's copies are
-// unreachable (docs/internals/rules.md#s13), or that they remain unconfirmed (docs/internals/rules.md#s2).
+// mayLose reports whether this leader may mark a node's copies as lost. Unless the node has left, the leader needs
+// evidence of its own that the copies are unreachable (docs/internals/rules.md#s13), or remain unconfirmed
+// (docs/internals/rules.md#s2). steady is how long the leader has run without a pause.
 func mayLose(n *placement.Node, u placement.Usage, seen Probed, steady time.Duration) bool {
 	switch n.State {
 	case placement.NodeAlive:
@@ -130,13 +134,13 @@ func mayLose(n *placement.Node, u placement.Usage, seen Probed, steady time.Dura
 	case placement.NodeLeft:
 		return true
 	default:
-		return seen.conclusive()
+		return seen.isUnreachable()
 	}
 }
 
-// LostCopies returns the operation that marks the copies on a node lost whose repair delay has ended by now, or
-// nil. For a node that is not alive, next is when the delay of the next other copy ends, or Never. During
-// maintenance, it may have passed.
+// LostCopies returns the operation that marks a node's copies as lost, or nil if no copy is due yet. For a node
+// that is not alive, next is when the earliest remaining repair delay ends, or Never. While the node is in
+// maintenance, next may be in the past.
 func LostCopies(v *placement.View, n *placement.Node, now placement.Time) (lost fsm.Body, next placement.Time) {
 	later := *v
 	later.Now = max(now, v.Now)

@@ -57,19 +57,19 @@ func TestEvidenceIsForgotten(t *testing.T) {
 		r.pass(time.Second)
 		r.failProbe()
 	}
-	if seen := r.Probes.Of(r.node); !seen.conclusive() {
+	if seen := r.Probes.Of(r.node); !seen.isUnreachable() {
 		t.Errorf("three failures over 2 s are not conclusive: %+v", seen)
 	}
 	began := r.at
 	r.pause()
-	if r.Probes.Of(r.node).conclusive() {
+	if r.Probes.Of(r.node).isUnreachable() {
 		t.Error("failures from before a pause convince")
 	}
 	if r.Probes.Failed(r.node, began, "down", true) {
 		t.Error("a probe that began before a pause counts")
 	}
 	r.failProbe()
-	if seen := r.Probes.Of(r.node); seen.Failures != 1 || seen.conclusive() {
+	if seen := r.Probes.Of(r.node); seen.Failures != 1 || seen.isUnreachable() {
 		t.Errorf("after a pause the count goes on: %+v", seen)
 	}
 	if seen := r.Probes.Of(&placement.Node{ID: "a", Incarnation: process + 1}); seen.Seen || seen.Failures != 0 {
@@ -96,7 +96,7 @@ func TestCopiesAreSearchedRarely(t *testing.T) {
 		return r.observe(v, r.at) != nil
 	}
 	for range 3 {
-		r.pass(copiesEvery)
+		r.pass(lostCopySearchInterval)
 		if lost() {
 			t.Error("lost before the repair delay")
 		}
@@ -105,8 +105,8 @@ func TestCopiesAreSearchedRarely(t *testing.T) {
 	if !lost() {
 		t.Error("not lost after the repair delay")
 	}
-	r.pass(copiesEvery / 2)
+	r.pass(lostCopySearchInterval / 2)
 	if lost() {
-		t.Errorf("searched again %v later", copiesEvery/2)
+		t.Errorf("searched again %v later", lostCopySearchInterval/2)
 	}
 }

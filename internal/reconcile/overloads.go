@@ -9,14 +9,14 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// overloadLasts is how long a node must look overloaded before that is committed. Health is relative to the
-// healthiest node, whose sample may be old for a while.
-const overloadLasts = 30 * time.Second
+// overloadDelay is how long a node must look overloaded before the leader commits the condition. A node's health
+// is relative to the healthiest node, so one outdated sample can cause a brief false alarm.
+const overloadDelay = 30 * time.Second
 
 // Overloads decides when the condition [placement.ConditionOverloaded] begins and ends. The zero value is ready
 // to use.
 type Overloads struct {
-	since map[placement.NodeID]placement.Time // of the nodes that look overloaded, but lack the condition
+	since map[placement.NodeID]placement.Time // since when each node without the condition has looked overloaded
 }
 
 // Next returns the changes of conditions to commit, and when to call it again at the latest, or Never.
@@ -38,11 +38,11 @@ func (o *Overloads) Next(view *fsm.View, facts placement.Facts, now placement.Ti
 		if !seen {
 			since = now
 		}
-		if change.Why == "" || now.Sub(since) >= overloadLasts {
+		if change.Why == "" || now.Sub(since) >= overloadDelay {
 			changes = append(changes, change)
 		} else {
 			o.since[id] = since
-			wake = Earlier(wake, since.Add(overloadLasts))
+			wake = Earlier(wake, since.Add(overloadDelay))
 		}
 		return true
 	})

@@ -12,29 +12,29 @@ import (
 )
 
 const (
-	// ownersTime limits how long chains without an owner keep the leader from other work.
-	ownersTime = time.Second
-	// ownerEntryBytes limits the chain ids in one entry about owners.
+	// ownersTimeLimit is how long a round may keep assigning owners before it runs the scheduler.
+	ownersTimeLimit = time.Second
+	// ownerEntryBytes limits the total size of the chain ids in one entry about owners.
 	ownerEntryBytes = fsm.BatchBytesMax / 2
 	handOverBytes   = 128
 )
 
-// owning tracks the plans for owners.
-type owning struct {
-	balanced placement.Time // when owners were last checked for balance
-	since    placement.Time // when this pass first returned to the owners; Never = it has not
-	more     bool           // an entry of this pass has left work for owners or primaries
+// ownerState is what the owners stage remembers between its runs.
+type ownerState struct {
+	balancedAt     placement.Time // when owners were last checked for balance
+	repeatingSince placement.Time // when this round first reached the scheduler's stage; Never = not yet
+	hasMoreWork    bool           // an entry of this round has left work for the owners or primaries stage
 }
 
-// ownersFirst reports whether the pass returns to the owners before it runs the scheduler. A plan may take long,
-// and chains without an owner must not wait for it.
-func (l *Leader) ownersFirst() bool {
-	o := &l.owning
-	o.since = cmp.Or(o.since, l.now())
-	again := o.more && l.now().Sub(o.since) < ownersTime
-	o.more = false
+// shouldRepeatOwners reports whether the round goes back to the owners stage before it runs the scheduler. A pass
+// may take long, and chains without an owner must not wait for it.
+func (l *Leader) shouldRepeatOwners() bool {
+	o := &l.ownerState
+	o.repeatingSince = cmp.Or(o.repeatingSince, l.now())
+	again := o.hasMoreWork && l.now().Sub(o.repeatingSince) < ownersTimeLimit
+	o.hasMoreWork = false
 	if !again {
-		o.since = placement.Never
+		o.repeatingSince = placement.Never
 	}
 	return again
 }
@@ -51,11 +51,11 @@ func (l *Leader) manageOwners(view *fsm.View, now placement.Time) *Proposal {
 		return nil
 	}
 	scored, current := l.withOwnerScores(view, now)
-	balance := current && now.Sub(l.owning.balanced) >= view.Config.TickInterval
+	balance := current && now.Sub(l.ownerState.balancedAt) >= view.Config.TickInterval
 	plan := scheduler.Owners(scheduler.OwnerInput{
 		View: scored, Now: now, Balance: balance,
-		Renewed:  l.renewed(view, now),
-		Down:     l.serviceDown,
+		Renewed:  l.freshLeaseCheck(view, now),
+		Down:     l.isServiceDown,
 		Stopping: l.Leases.Stopping(),
 		Lag:      l.lag(&l.primaries, view, now),
 
@@ -65,13 +65,13 @@ func (l *Leader) manageOwners(view *fsm.View, now placement.Time) *Proposal {
 	switch {
 	case !balance:
 	case len(plan.Grants) > 0:
-		more = true // balance comes after grants
+		more = true // balance the owners once the vacant chains have been granted
 	default:
-		l.owning.balanced = now
+		l.ownerState.balancedAt = now
 	}
-	p := l.fenced(view, ops)
+	p := l.fencedProposal(view, ops)
 	if p != nil {
-		p.more = more
+		p.moreOwners = more
 	}
 	return p
 }
@@ -85,9 +85,12 @@ func (l *Leader) withOwnerScores(view *fsm.View, now placement.Time) (_ *placeme
 	return scheduler.WithOwnerScores(in), true
 }
 
-// endLeases frees what processes without a valid lease own. From then on, they are not renewed. It also records
-// that only leases of the present length are left, which holds only in the view's configuration: the length may
-// have changed there and back since.
+// endLeases proposes to expire the leases that have run out, which frees their chains. Those processes cannot
+// renew while the entry is pending.
+//
+// After the lease length was shortened, the entry also records when all longer leases have ended. That is true
+// only for the configuration of view, so the entry is fenced: the length may since have been raised and lowered
+// again.
 func (l *Leader) endLeases(view *fsm.View) *Proposal {
 	expiries := l.Leases.Expire(fsm.BatchOpsMax - 1)
 	var ops []fsm.Op
@@ -97,16 +100,17 @@ func (l *Leader) endLeases(view *fsm.View) *Proposal {
 	for _, e := range expiries {
 		ops = append(ops, l.op("lease expired", &fsm.ExpireLease{Incarnation: e.Incarnation}))
 	}
-	p := l.fenced(view, ops)
+	p := l.fencedProposal(view, ops)
 	if p != nil {
 		p.Expiries = expiries
-		p.more = len(expiries) > 0
+		p.moreOwners = len(expiries) > 0
 	}
 	return p
 }
 
-// Supersede stops the renewals of a node's process before a newer one is announced, because its lease then counts
-// from the time of that entry. The caller tells decided whether the outcome of the entry is known.
+// Supersede blocks the lease renewals of a node's current process. Call it before proposing the entry that
+// registers a newer process, because the old lease's expiry is counted from the time of that entry. Afterwards
+// call decided, with true if the entry's outcome is known.
 func (l *Leader) Supersede(node placement.NodeID) (decided func(known bool)) {
 	n := l.cfg.View().Node(node)
 	if n == nil {
@@ -115,16 +119,17 @@ func (l *Leader) Supersede(node placement.NodeID) (decided func(known bool)) {
 	return l.Leases.Supersede(n.Incarnation)
 }
 
-// renewed returns the test of whether a node's lease is new enough for a grant.
-func (l *Leader) renewed(view *fsm.View, now placement.Time) func(*placement.Node) bool {
+// freshLeaseCheck returns a function that reports whether a node has renewed its lease recently enough to become
+// the owner of a chain.
+func (l *Leader) freshLeaseCheck(view *fsm.View, now placement.Time) func(*placement.Node) bool {
 	ttl := view.LeaseTTL()
 	return func(n *placement.Node) bool { return l.Leases.MayGrant(n, now, ttl) }
 }
 
-func (l *Leader) serviceDown(n *placement.Node) bool { return l.Leases.Last(n).Down }
+func (l *Leader) isServiceDown(n *placement.Node) bool { return l.Leases.Last(n).Down }
 
-// OwnerOps returns the first part of a plan that fits one entry, grants first. It reports whether chains are left
-// that can have an owner.
+// OwnerOps returns the operations for as much of a plan as fits into one entry, grants first. more reports whether
+// further vacant chains could get an owner.
 func OwnerOps(actor string, plan scheduler.OwnerPlan) (ops []fsm.Op, more bool) {
 	bytes := 0
 	for _, g := range plan.Grants {

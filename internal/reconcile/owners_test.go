@@ -12,7 +12,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/scheduler"
 )
 
-// noEvidence is that of a leader who hears nobody.
+// noEvidence is the Evidence of a leader that hears from no node.
 type noEvidence struct{}
 
 func (noEvidence) Gossiping() map[string]bool                    { return nil }

@@ -6,92 +6,98 @@ import (
 	"github.com/holdfast-cluster/holdfast/scheduler"
 )
 
-// PlanFunc is the method of a new [scheduler.Planner], which the caller may time or check.
+// PlanFunc runs one pass. It is [scheduler.Planner.Plan] of a new planner, or a wrapper that times or checks it.
 type PlanFunc = func(scheduler.Input, scheduler.Changes) scheduler.Plan
 
-// Planning runs the scheduler during a term. The passes of a [Leader] have one. It must be used by one goroutine.
+// Planning decides when the scheduler runs during a term, and turns its plans into proposals. Each [Leader] has
+// one for its rounds. It is not safe for concurrent use.
+//
+// The work of one pass is limited, so a large cluster needs several passes to cover all chains. After that, the
+// scheduler does not run again until its inputs change or a waiting chain is due.
 type Planning struct {
 	leader *Leader
 	run    PlanFunc
 	cursor scheduler.Cursor
 
-	passes   int                // passes over the inputs below; 0 = none yet in this term
-	revision placement.Revision // of the state
-	facts    placement.Facts
-	installs uint64         // number of installed scorers
-	at       placement.Time // time of the last pass
+	passes         int                // passes since the inputs last changed; 0 = none yet in this term
+	revision       placement.Revision // revision of the state in the last pass
+	telemetry      placement.Facts
+	scorerInstalls uint64         // Registry.Installs at the last pass; changes with the scorer
+	lastPassAt     placement.Time // time of the last pass
 
-	wake  placement.Time // when the first waiting chain is due; Never = none waits
-	more  bool           // the passes have not covered all chains yet
-	pause placement.Time // no pass before this time, because the whole last plan was refused
+	wakeAt        placement.Time // when the first waiting chain is due; Never = none waits
+	hasMoreChains bool           // the passes have not covered all chains yet
+	pausedUntil   placement.Time // no pass before this time, because the whole last plan was refused
 }
 
-// NewPlanning returns a planning for another goroutine than that of the passes; see [Config].Apart. It calls no
-// method of the scorer. So if the scorer is volatile, plan must set [scheduler.Plan].Wake.
+// NewPlanning returns a Planning for a goroutine that plans outside the rounds; see [Config].Apart. The Planning
+// calls no method of the scorer, and so cannot know whether the scores are volatile. If they are, the plan
+// function must ask for the next pass by setting [scheduler.Plan].Wake.
 func (l *Leader) NewPlanning(plan PlanFunc) *Planning { return &Planning{leader: l, run: plan} }
 
 // Next returns the decisions that are due, or nil. The caller proposes them, and calls [Planning.Settle].
 func (p *Planning) Next() *Proposal {
 	l := p.leader
-	return p.plan(l.cfg.View(), l.now(), l.installed())
+	return p.plan(l.cfg.View(), l.now(), l.installedScorer())
 }
 
 // More reports whether the last passes have not covered all chains yet.
-func (p *Planning) More() bool { return p.more }
+func (p *Planning) More() bool { return p.hasMoreChains }
 
-// plan is the scheduler's stage of a pass.
+// plan is the scheduler's stage of a round. It does nothing if the scorer runs on a separate goroutine.
 func (l *Leader) plan(view *fsm.View, now placement.Time) *Proposal {
-	s := l.installed()
+	s := l.installedScorer()
 	if l.cfg.Apart != nil && l.cfg.Apart(s.scorer) {
-		l.planning.more = false
+		l.planning.hasMoreChains = false
 		return nil
 	}
 	s.volatile = s.scorer != nil && s.scorer.Traits().Volatile
 	return l.planning.plan(view, now, s)
 }
 
-// installed is the scorer of a pass.
-type installed struct {
-	installs uint64
-	scorer   scheduler.PlacementScorer
-	volatile bool
+// installedScorer is the scorer that a pass uses.
+type installedScorer struct {
+	scorerInstalls uint64
+	scorer         scheduler.PlacementScorer
+	volatile       bool
 }
 
-// installed reads the number of installs first, so that no new scorer is missed.
-func (l *Leader) installed() installed {
-	return installed{installs: l.cfg.Registry.Installs(), scorer: l.cfg.Registry.Current()}
+// installedScorer returns the current scorer. It reads the install count first: if the scorer is replaced between
+// the two reads, the outdated count causes another pass.
+func (l *Leader) installedScorer() installedScorer {
+	return installedScorer{scorerInstalls: l.cfg.Registry.Installs(), scorer: l.cfg.Registry.Current()}
 }
 
 // plan makes one scheduler pass if it may find something to do, and proposes its decisions.
-func (p *Planning) plan(view *fsm.View, now placement.Time, s installed) *Proposal {
+func (p *Planning) plan(view *fsm.View, now placement.Time, s installedScorer) *Proposal {
 	l := p.leader
-	if now < p.pause {
+	if now < p.pausedUntil {
 		return nil
 	}
-	if p.passes == 0 || p.outdated(view, now, s) {
+	if p.passes == 0 || p.isOutdated(view, now, s) {
 		p.passes = 0
-		p.wake = placement.Never
+		p.wakeAt = placement.Never
 		p.revision = view.Revision
-		p.facts = l.cfg.Evidence.Facts()
-		p.installs = s.installs
-	} else if !p.more {
+		p.telemetry = l.cfg.Evidence.Facts()
+		p.scorerInstalls = s.scorerInstalls
+	} else if !p.hasMoreChains {
 		return nil
 	}
-	p.at = max(now, view.Now)
+	p.lastPassAt = max(now, view.Now)
 	plan := p.run(scheduler.Input{
-		View: &view.View, Facts: p.facts, Now: p.at, Config: view.Config,
+		View: &view.View, Facts: p.telemetry, Now: p.lastPassAt, Config: view.Config,
 		Scorer: s.scorer, Cursor: p.cursor, Work: scheduler.WorkUsual,
-		Down:    l.serviceDown,
-		Renewed: l.renewed(view, now),
+		Down:    l.isServiceDown,
+		Renewed: l.freshLeaseCheck(view, now),
 		Lag:     l.lag(&l.primaries, view, now),
 
 		Unreplicated: l.Unreplicated(view),
 	}, view.Touched)
 	p.passes++
 	p.cursor = plan.Next
-	p.wake = Earlier(p.wake, plan.Wake)
-	p.more = plan.More && (len(plan.Decisions) > 0 || p.passes < plan.Passes)
-	proposal := l.fenced(view, DecisionOps(plan.Decisions))
+	p.wakeAt = Earlier(p.wakeAt, plan.Wake)
+	p.hasMoreChains = plan.More && (len(plan.Decisions) > 0 || p.passes < plan.Passes)
+	proposal := l.fencedProposal(view, DecisionOps(plan.Decisions))
 	if proposal != nil {
 		proposal.View = view
 		proposal.Decisions = plan.Decisions
@@ -99,20 +105,21 @@ func (p *Planning) plan(view *fsm.View, now placement.Time, s installed) *Propos
 	return proposal
 }
 
-// outdated reports whether another pass might decide differently: the state, the
-// telemetry or the scorer has changed, a chain is due, or the scorer is not steady.
-func (p *Planning) outdated(view *fsm.View, now placement.Time, s installed) bool {
+// isOutdated reports whether another pass might decide differently: the state, the telemetry or the scorer has
+// changed, a chain is due, or a volatile scorer has not been asked for a TickInterval.
+func (p *Planning) isOutdated(view *fsm.View, now placement.Time, s installedScorer) bool {
 	switch {
-	case view.Revision != p.revision, p.leader.cfg.Evidence.Facts() != p.facts, s.installs != p.installs:
+	case view.Revision != p.revision, p.leader.cfg.Evidence.Facts() != p.telemetry, s.scorerInstalls != p.scorerInstalls:
 		return true
-	case p.wake != placement.Never && now >= p.wake:
+	case p.wakeAt != placement.Never && now >= p.wakeAt:
 		return true
 	}
-	return s.volatile && now.Sub(p.at) >= view.Config.TickInterval
+	return s.volatile && now.Sub(p.lastPassAt) >= view.Config.TickInterval
 }
 
-// Settle pauses the scheduler for a tick unless its next plan will differ: a decision was accepted, or its
-// chain has changed meanwhile.
+// Settle records the results of a proposed plan. If no decision was accepted and none of their chains has changed,
+// the next pass would propose the same plan again. Settle then pauses the scheduler for a TickInterval, so that
+// refused plans do not fill the log.
 func (p *Planning) Settle(proposal *Proposal, results []fsm.Result) {
 	view := p.leader.cfg.View()
 	for i := range results {
@@ -121,9 +128,9 @@ func (p *Planning) Settle(proposal *Proposal, results []fsm.Result) {
 			return
 		}
 	}
-	p.more = false
-	p.pause = p.at.Add(proposal.View.Config.TickInterval)
-	p.wake = p.pause // a plan that was not committed causes no change that would wake the scheduler
+	p.hasMoreChains = false
+	p.pausedUntil = p.lastPassAt.Add(proposal.View.Config.TickInterval)
+	p.wakeAt = p.pausedUntil // a plan that was not committed causes no change that would wake the scheduler
 }
 
 // DecisionOps returns the operations that propose the scheduler's decisions, one for each.

@@ -9,7 +9,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// managePrimaries gives vacant chains with acks a primary, and changes the members of the others.
+// managePrimaries chooses a primary for each database that has none, and updates the members of the other databases.
 func (l *Leader) managePrimaries(view *fsm.View, now placement.Time) *Proposal {
 	in := l.primariesInput(view, now)
 	if in.Standings == nil {
@@ -19,14 +19,14 @@ func (l *Leader) managePrimaries(view *fsm.View, now placement.Time) *Proposal {
 	plan := l.primaries.Plan(in)
 	l.primariesDue = plan.Wake
 	if end := l.Leases.NextExpiry(view, (*placement.Node).HasAdapter); end > now {
-		l.primariesDue = Earlier(plan.Wake, end) // a failover begins then, and not at the next tick
+		l.primariesDue = Earlier(plan.Wake, end) // start a failover as soon as the lease expires
 	}
 	for i := range plan.Ops {
 		plan.Ops[i].Actor = fsm.NodeActor(l.cfg.Node)
 	}
-	p := l.fenced(view, plan.Ops)
+	p := l.fencedProposal(view, plan.Ops)
 	if p != nil {
-		p.more = plan.More
+		p.moreOwners = plan.More
 	}
 	return p
 }
@@ -36,12 +36,12 @@ func (l *Leader) primariesInput(view *fsm.View, now placement.Time) primaries.In
 	return primaries.Input{
 		View: &view.View, Now: now, Listening: steady,
 		Standings: l.cfg.Evidence.Standings(&view.View),
-		Renewed:   l.renewed(view, now),
-		Down:      l.serviceDown,
+		Renewed:   l.freshLeaseCheck(view, now),
+		Down:      l.isServiceDown,
 	}
 }
 
-// LagFunc returns how far a copy is behind its primary, and whether it may succeed it.
+// LagFunc returns how far a node's replica is behind the primary, and whether the replica may become the primary.
 type LagFunc = func(*placement.Chain, placement.NodeID) (time.Duration, bool)
 
 // Lag returns the function with which the scheduler finds successors for primaries. It does not know the
@@ -52,13 +52,13 @@ func (l *Leader) Lag(view *fsm.View, now placement.Time) LagFunc {
 
 func (l *Leader) lag(planner *primaries.Planner, view *fsm.View, now placement.Time) LagFunc {
 	in := l.primariesInput(view, now)
-	if in.Standings == nil { // nothing is known to be fit, and most clusters have no adapter
+	if in.Standings == nil { // no replica has reported; this is usual in clusters without databases
 		return func(*placement.Chain, placement.NodeID) (time.Duration, bool) { return 0, false }
 	}
 	return planner.Lag(in, l.Leases.Stopping())
 }
 
-// Unreplicated returns the function with which the scheduler learns what a primary has and its replicas lack.
+// Unreplicated returns a function that describes, for the scheduler, what a primary has that its replicas lack.
 func (l *Leader) Unreplicated(view *fsm.View) func(placement.ChainID, placement.NodeID) string {
 	return unreplicated.In(l.cfg.Evidence.Standings(&view.View))
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/holdfast-cluster/holdfast/fsm"
 )
 
-// StoredLevel returns a feature level that the cluster has reached, by this node's snapshot and log.
-// It needs no leader: an entry is written at a level only after the raise has been committed.
+// StoredLevel returns a lower bound of the cluster's feature level, from this node's snapshot and log. It needs no
+// leader: even an uncommitted entry carries a level only after the raise to that level was committed.
 func (r *Runtime) StoredLevel() (int, error) {
 	log := r.storage.Load().log
 	last, err := log.LastIndex()

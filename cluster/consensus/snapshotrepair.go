@@ -16,12 +16,12 @@ import (
 	"github.com/holdfast-cluster/holdfast/internal/sys/chans"
 )
 
-// snapshotYieldEvery is the time between two hand-overs of one node for lack of a snapshot. The next
-// leader may fare no better.
+// snapshotYieldEvery is the minimum time between two hand-overs of leadership by a node that has no readable
+// snapshot. The next leader may have the same problem.
 const snapshotYieldEvery = time.Minute
 
-// watchedSnapshots is the snapshot store as raft sees it. It reports when a leader cannot get at its
-// snapshot, because raft only logs that, and tries the same one again.
+// watchedSnapshots wraps the snapshot store for raft. It signals when a leader cannot find or open its snapshot,
+// because raft only logs that, and tries the same snapshot again.
 type watchedSnapshots struct {
 	raft.SnapshotStore
 	trans  *serialTransport
@@ -89,18 +89,19 @@ func (r *Runtime) ReplaceSnapshots(ctx context.Context) error {
 			return nil
 		case <-r.snapshotFailed:
 		}
-		// It does not wait for a Term, because the first commit may need that follower.
+		// Check raft's state instead of waiting for a Term: the term's first commit may depend on the follower that
+		// needs the snapshot.
 		for tries := 0; r.Raft().State() == raft.Leader && ctx.Err() == nil; tries++ {
 			err := r.replaceSnapshot(ctx)
 			if err == nil {
 				break
 			}
 			r.log.Warn("cannot replace the raft snapshot", "error", err)
-			// One failure may be due to a change of the configuration.
+			// Do not hand over after the first failure, which may be due to a membership change.
 			if tries > 0 && time.Since(yielded) >= snapshotYieldEvery && r.yieldForSnapshot(ctx) {
 				yielded = time.Now()
 			}
-			wait.Sleep(ctx, boundRetry)
+			wait.Sleep(ctx, snapshotRetry)
 		}
 		r.noSnapshot.Store(false)
 	}
@@ -133,8 +134,8 @@ func (r *Runtime) replaceSnapshot(ctx context.Context) error {
 	return r.checkSnapshot()
 }
 
-// yieldForSnapshot reports whether another voter has taken over. It asks them in random order, so that two
-// with the same fault do not pass the lead between them for ever.
+// yieldForSnapshot transfers leadership, and reports whether another voter has taken over. It tries the voters in
+// random order, so that two with the same fault do not pass leadership back and forth forever.
 func (r *Runtime) yieldForSnapshot(ctx context.Context) bool {
 	term := r.Term()
 	if term == nil {

@@ -23,7 +23,7 @@ func (stuckLog) Propose(ctx context.Context, _ consensus.Fence, _ ...fsm.Op) ([]
 	return nil, ctx.Err()
 }
 
-// An entry of a pass that times out must be logged. One that ends with its term must not.
+// An entry of a round that times out must be logged. One that ends with its term must not.
 func TestPassLogsTimeout(t *testing.T) {
 	for lasts, want := range map[time.Duration]int{proposeTimeout / 2: 0, 2 * proposeTimeout: 1} {
 		synctest.Test(t, func(t *testing.T) {

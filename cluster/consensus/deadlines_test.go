@@ -20,7 +20,7 @@ func TestSnapshotOnSlowLink(t *testing.T) {
 		sim := simnet.New(1)
 		a, _ := portTransport(t, sim, "a", "10.0.0.1")
 		b, port := portTransport(t, sim, "b", "10.0.0.2")
-		b.stalled = func() { port.CloseStreams(transport.KindRaft) }
+		b.onSnapshotStall = func() { port.CloseStreams(transport.KindRaft) }
 		received := make(chan error, 2)
 		go func() {
 			for range 2 {
@@ -60,7 +60,7 @@ func TestSnapshotOnSlowLink(t *testing.T) {
 	})
 }
 
-// The news of a commit may wait behind a snapshot until it times out. The snapshot must go on then, and end only
+// A commit notice may wait behind a snapshot until it times out. The snapshot must go on then, and end only
 // when a heartbeat gets no answer.
 func TestOnlyHeartbeatEndsSnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

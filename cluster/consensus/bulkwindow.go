@@ -8,30 +8,32 @@ import (
 
 // Limits of the large requests that a leader sends to standbys (docs/internals/rules.md#s17).
 const (
-	bulkBytes   = 32 << 10               // of entries, from which a request is large
-	bulkTurns   = 2                      // requests that may always be in flight
-	bulkTurnMax = 250 * time.Millisecond // after that, a request no longer counts as in flight
-	bulkWaitMax = 10 * time.Second
-	// A heartbeat is on time if it takes at most bulkOnTime longer than usual: it may wait that long for a disk.
-	bulkOnTime = busyAfter + 5*time.Millisecond
-	bulkLate   = 2 * bulkOnTime
-	bulkForget = 5 * time.Second // without large requests, after which the link may have changed
+	bulkBytes       = 32 << 10               // a request with at least this many bytes of entries is large
+	bulkRequestsMin = 2                      // requests that may always be in flight
+	bulkTurnMax     = 250 * time.Millisecond // an older request no longer counts as in flight
+	bulkWaitMax     = 10 * time.Second
+	// A heartbeat is on time if it takes at most bulkOnTime longer than usual. That allows for a follower that is
+	// busy writing to its disk.
+	bulkOnTime     = busyAfter + 5*time.Millisecond
+	bulkLate       = 2 * bulkOnTime
+	bulkResetAfter = 5 * time.Second // the window is reset after this long without large requests
 )
 
-// bulkWindow limits the bytes of large requests that are in flight to standbys. The zero value is ready to use.
+// bulkWindow is a congestion window: it limits the bytes of large requests that are in flight to standbys. The
+// zero value is ready to use.
 //
 // No fixed limit suits every cluster. If all standbys get a large entry at once, it fills a thin link, the heartbeats
 // wait behind it, and the leader loses its voters. If only two get it at a time, their round trips and disk writes
 // add up, and the last ones lose their chains: a renewed lease counts only when its node has the entries. So the
 // window doubles while heartbeats are on time, and halves when they are late.
 type bulkWindow struct {
-	mu       sync.Mutex
-	size     int // in bytes
-	resized  time.Time
-	used     time.Time
-	requests int // in flight
-	bytes    int // of those
-	waiting  []*bulkRequest
+	mu        sync.Mutex
+	size      int // size of the window, in bytes
+	resizedAt time.Time
+	lastUsed  time.Time
+	requests  int // number of requests in flight
+	bytes     int // total size of the requests in flight
+	waiting   []*bulkRequest
 }
 
 type bulkRequest struct {
@@ -39,7 +41,8 @@ type bulkRequest struct {
 	admitted chan struct{}
 }
 
-// takeTurn waits until a large request may be sent, or one of the channels closes.
+// takeTurn waits until a large request fits the window, bulkWaitMax has passed, or one of the channels is closed.
+// The caller must call end when the request has finished.
 func (w *bulkWindow) takeTurn(bytes int, hurried, closed <-chan struct{}) (end func()) {
 	r := w.enter(bytes)
 	select {
@@ -59,11 +62,11 @@ func (w *bulkWindow) takeTurn(bytes int, hurried, closed <-chan struct{}) (end f
 func (w *bulkWindow) enter(bytes int) *bulkRequest {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if time.Since(w.used) > bulkForget {
+	if time.Since(w.lastUsed) > bulkResetAfter {
 		w.size = 0
 	}
 	if w.requests == 0 {
-		w.resized = time.Now() // earlier heartbeats have met an idle link
+		w.resizedAt = time.Now() // ignore earlier heartbeats, which were sent over an idle link
 	}
 	r := &bulkRequest{bytes: bytes, admitted: make(chan struct{})}
 	w.waiting = append(w.waiting, r)
@@ -87,26 +90,27 @@ func (w *bulkWindow) leave(r *bulkRequest) {
 func (w *bulkWindow) admit() {
 	for len(w.waiting) > 0 {
 		r := w.waiting[0]
-		if w.requests >= bulkTurns && w.bytes+r.bytes > w.size {
+		if w.requests >= bulkRequestsMin && w.bytes+r.bytes > w.size {
 			return
 		}
 		w.waiting = w.waiting[1:]
 		w.requests++
 		w.bytes += r.bytes
-		w.used = time.Now()
+		w.lastUsed = time.Now()
 		close(r.admitted)
 	}
 }
 
-// heard resizes the window after a heartbeat that took delay longer than usual. Only the first answer to a heartbeat
-// sent since the last change counts. A full link delays all answers, whereas a slow server is not the first.
-func (w *bulkWindow) heard(sent time.Time, delay time.Duration) {
+// observeHeartbeat resizes the window when a heartbeat is answered. delay is how much longer than usual the answer
+// took. Of the heartbeats sent since the last resize, only the first to be answered counts: a congested link
+// delays all answers, whereas one slow server delays only its own.
+func (w *bulkWindow) observeHeartbeat(sent time.Time, delay time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !sent.After(w.resized) {
+	if !sent.After(w.resizedAt) {
 		return
 	}
-	w.resized = time.Now()
+	w.resizedAt = time.Now()
 	if delay >= bulkLate {
 		w.size /= 2
 	} else if delay <= bulkOnTime && len(w.waiting) > 0 {

@@ -19,30 +19,32 @@ const tripsKept = 32
 // roundTrips records the round trips of the heartbeats that this node has sent in its
 // current or last term.
 type roundTrips struct {
-	mu      sync.Mutex
-	began   time.Time // of the term
-	servers map[raft.ServerID]*answers
+	mu        sync.Mutex
+	termStart time.Time // when the term began
+	servers   map[raft.ServerID]*heartbeatStats
 }
 
-// answers records one server's answers to heartbeats.
-type answers struct {
-	took []time.Duration // newest last, at most tripsKept
+// heartbeatStats records one server's answers to heartbeats.
+type heartbeatStats struct {
+	took []time.Duration // recent round-trip times, newest last, at most tripsKept
 	next wait.Notifier   // notified at each answer, and when a heartbeat is due at once
-	last time.Time       // of the newest answer
+	last time.Time       // when the newest answer arrived
 	due  time.Time       // when the next heartbeat is to be sent
-	// fastest is the shortest round trip of the term. Unlike took, it does not grow while the link stays full.
+	// fastest is the shortest round trip of the whole term, so it does not rise while the link is congested.
 	fastest time.Duration
-	// standby is the number of rounds in a row in which the server was no voter.
-	standby int
-	missed  bool // the last heartbeat has failed
-	// switched says that it has reported the longest heartbeat, and voted that it has had or been promised a vote.
-	switched, voted bool
+	// standbyCount is how many calls of recordSuffrage in a row have found the server to be a standby.
+	// Above standbyRounds, the server gets fewer heartbeats; hasStandbyTimeout can skip the count ahead.
+	standbyCount int
+	missed       bool // the last heartbeat has failed
+	// hasStandbyTimeout is true if the server has reported that it uses the longest heartbeat timeout. wasVoter is
+	// true if, in this term, it has been a voter or was about to be promoted.
+	hasStandbyTimeout, wasVoter bool
 }
 
 // of returns the answers of a server. The caller must hold t.mu.
-func (t *roundTrips) of(id raft.ServerID) *answers {
+func (t *roundTrips) of(id raft.ServerID) *heartbeatStats {
 	if t.servers[id] == nil {
-		t.servers[id] = new(answers)
+		t.servers[id] = new(heartbeatStats)
 	}
 	return t.servers[id]
 }
@@ -52,11 +54,11 @@ func (t *roundTrips) add(id raft.ServerID, took time.Duration) {
 	defer t.mu.Unlock()
 	a := t.of(id)
 	if a.missed {
-		// The server may have restarted, or lost its vote while it was away. Then it still runs with the
-		// heartbeat of a voter, and needs its time to switch.
+		// The server may have restarted, or been demoted while it was unreachable. It may then still use a voter's
+		// heartbeat timeout, so send heartbeats at the full rate until it has had time to switch.
 		a.missed = false
-		a.switched = false
-		a.standby = 0
+		a.hasStandbyTimeout = false
+		a.standbyCount = 0
 		a.due = time.Time{}
 	}
 	if len(a.took) == 0 || took < a.fastest {
@@ -83,15 +85,15 @@ func (t *roundTrips) lastAnswer(id raft.ServerID) time.Time {
 	return t.of(id).last
 }
 
-// miss records that a heartbeat has failed.
-func (t *roundTrips) miss(id raft.ServerID) {
+// recordMiss records that a heartbeat has failed.
+func (t *roundTrips) recordMiss(id raft.ServerID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.of(id).missed = true
 }
 
-// pause returns how long to wait before the next heartbeat to a server, so that one is
-// sent per interval. Those to all servers are due at the same moments, so that the leader wakes once for them.
+// pause returns how long to wait before the next heartbeat to a server, so that one is sent per interval. The
+// heartbeats to all servers are aligned, so that the leader wakes up once for all of them.
 func (t *roundTrips) pause(id raft.ServerID, interval time.Duration) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -100,40 +102,41 @@ func (t *roundTrips) pause(id raft.ServerID, interval time.Duration) time.Durati
 		a.due = now
 	}
 	pause := a.due.Sub(now)
-	if a.standby > standbyRounds {
+	if a.standbyCount > standbyRounds {
 		interval = tuning.Longest / tuning.HeartbeatsSent
 	}
-	a.due = beat.After(t.began, a.due, interval)
+	a.due = beat.After(t.termStart, a.due, interval)
 	return pause
 }
 
-// countRound records whether a server votes or is about to. A new voter gets a heartbeat
+// recordSuffrage records whether a server votes or is about to. A new voter gets a heartbeat
 // at once, because the leader needs its answer to keep its lease.
-func (t *roundTrips) countRound(id raft.ServerID, votes bool) {
+func (t *roundTrips) recordSuffrage(id raft.ServerID, votes bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	a := t.of(id)
 	if !votes {
-		a.standby++
-		// The report of a server that is about to vote may be older than its switch back.
-		if a.switched && !a.voted {
-			a.standby = standbyRounds + 1
+		a.standbyCount++
+		// Trust the report only if the server was never a voter in this term. Otherwise the server may have switched
+		// back to a voter's timeout since it reported.
+		if a.hasStandbyTimeout && !a.wasVoter {
+			a.standbyCount = standbyRounds + 1
 		}
 		return
 	}
-	a.voted = true
-	if a.standby > standbyRounds {
+	a.wasVoter = true
+	if a.standbyCount > standbyRounds {
 		a.due = time.Time{}
 		a.next.Notify()
 	}
-	a.standby = 0
+	a.standbyCount = 0
 }
 
-// setSwitched records whether a server runs with the heartbeat of a standby.
-func (t *roundTrips) setSwitched(id raft.ServerID, switched bool) {
+// setStandbyTimeout records whether a server uses the long heartbeat timeout of a standby.
+func (t *roundTrips) setStandbyTimeout(id raft.ServerID, hasStandbyTimeout bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.of(id).switched = switched
+	t.of(id).hasStandbyTimeout = hasStandbyTimeout
 }
 
 // nextAnswer returns a channel that is closed at the next answer of a server.
@@ -143,8 +146,8 @@ func (t *roundTrips) nextAnswer(id raft.ServerID) <-chan struct{} {
 	return t.of(id).next.Next()
 }
 
-// to returns the round trip to a server, or 0 until there are enough heartbeats.
-func (t *roundTrips) to(id raft.ServerID) time.Duration {
+// estimate returns the round trip to a server, or 0 until there are enough heartbeats.
+func (t *roundTrips) estimate(id raft.ServerID) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	a := t.of(id)
@@ -159,8 +162,8 @@ func (t *roundTrips) reset() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, a := range t.servers {
-		a.next.Notify() // release those who waited in the last term
+		a.next.Notify() // wake the goroutines that are still waiting from the last term
 	}
-	t.servers = map[raft.ServerID]*answers{}
-	t.began = time.Now()
+	t.servers = map[raft.ServerID]*heartbeatStats{}
+	t.termStart = time.Now()
 }

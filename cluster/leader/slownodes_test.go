@@ -27,13 +27,13 @@ func (s *stuckTerm) TransferAmong(context.Context, []raft.Server) error {
 	return nil
 }
 
-// A leader whose pass stalls while it waits for the commit of conditions must hand over as soon as that wait ends.
-// The next round would first wait for the same commit again.
+// A leader whose round stalls while it waits for the commit of conditions must hand over as soon as that wait ends.
+// The next verdict would first wait for the same commit again.
 func TestHandOverFollowsSlowCommit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		stuck := new(stuckTerm)
 		term := &leadership{Config: &Config{Logger: hclog.NewNullLogger()}, raft: stuck, watchdog: new(watchdog)}
-		term.examiner = verdict.NewExaminer(verdict.Config{
+		term.slowDetector = verdict.NewExaminer(verdict.Config{
 			Now:     time.Now,
 			Servers: func() []verdict.Server { return nil },
 			Guessed: new(time.Time),
@@ -42,7 +42,7 @@ func TestHandOverFollowsSlowCommit(t *testing.T) {
 		want := time.Now().Add(proposeTimeout)
 		view := fsm.New().View()
 		var calls sync.WaitGroup
-		term.carryOut(t.Context(), view, verdict.Verdict{Ops: []fsm.Op{{Body: new(fsm.SetCondition)}}}, &calls)
+		term.applyVerdict(t.Context(), view, verdict.Verdict{Ops: []fsm.Op{{Body: new(fsm.SetCondition)}}}, &calls)
 		calls.Wait()
 		if !stuck.handedOver.Equal(want) {
 			t.Errorf("the lead was handed over at %v, want %v", stuck.handedOver, want)

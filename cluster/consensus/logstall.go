@@ -12,16 +12,16 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// Times for a leader whose log hangs.
+// Thresholds for detecting that the leader's log hangs.
 const (
-	stallAfter = time.Second
-	stallEvery = stallAfter / 5
-	stallShare = 4 // the other disks must write within this part of the time that the log has hung
+	stallAfter       = time.Second
+	stallEvery       = stallAfter / 5
+	stallSpeedFactor = 4 // the other voters must write this many times faster than the log has hung
 )
 
-// WatchLog gives up the lead if a write to this node's log hangs, while the disks of a majority work
-// (docs/internals/rules.md#s33). raft would send heartbeats meanwhile, and so prevent an election. If all
-// disks stall, an election would not help. It returns when ctx ends.
+// WatchLog hands leadership over if a write to this node's log hangs while the disks of a majority work
+// (docs/internals/rules.md#s33). raft would keep sending heartbeats, and so prevent an election. If all disks
+// stall, WatchLog does nothing, because an election would not help. It returns when ctx ends.
 func (t *Term) WatchLog(ctx context.Context) {
 	r := t.runtime
 	log := r.storage.Load().log
@@ -33,8 +33,8 @@ func (t *Term) WatchLog(ctx context.Context) {
 		if hung < stallAfter {
 			continue
 		}
-		quickly, cancel := context.WithTimeout(ctx, hung/stallShare)
-		err := others.verify(quickly, &asking) // fails once another node leads, so that one is left alone
+		quickly, cancel := context.WithTimeout(ctx, hung/stallSpeedFactor)
+		err := others.verify(quickly, &asking) // fails once another node leads, so a new leader is not deposed
 		cancel()
 		if err != nil || log.Stalled() < hung {
 			continue
@@ -46,8 +46,9 @@ func (t *Term) WatchLog(ctx context.Context) {
 	asking.Wait()
 }
 
-// successors returns the voters that are not slow and not failing, or all if there is none. Of these,
-// it prefers live ones that are not about to hand over their votes.
+// successors returns those of the voters that are best suited to lead. It first drops the voters that are slow,
+// sick or stalled, and then those that are not alive or should give up their votes. It stops before a step that
+// would leave no voter.
 func (r *Runtime) successors(voters []raft.Server) []raft.Server {
 	nodes := NodesByInstance(r.View())
 	fit := slices.DeleteFunc(slices.Clone(voters), func(s raft.Server) bool {

@@ -18,23 +18,23 @@ const (
 	logBytesDefault = 96 << 20
 	// storedOverhead is about how many bytes the log needs for an entry, beside its data.
 	storedOverhead = 128
-	// trailingMin is how many entries stay behind a snapshot, however large they are. It must exceed the
-	// number that a deposed leader has not committed, which is a few, since it proposes one at a time.
-	// Otherwise raft may send that server the same snapshot for ever.
+	// trailingMin is how many entries stay in the log after a snapshot, however large they are. It must exceed the
+	// number of uncommitted entries that a deposed leader can have, or raft may send that server the same snapshot
+	// forever. That number is small, because a leader proposes one entry at a time.
 	trailingMin = 64
-	// boundRetry is the pause after a snapshot has failed.
-	boundRetry = 5 * time.Second
+	// snapshotRetry is the pause after a snapshot has failed.
+	snapshotRetry = 5 * time.Second
 )
 
-// growth tells BoundLog when to measure the log again.
-type growth struct {
-	left atomic.Int64  // bytes that may be applied until then
-	due  chan struct{} // size 1
+// logGrowth counts the bytes of applied entries, and tells BoundLog when to measure the log again.
+type logGrowth struct {
+	bytesLeft atomic.Int64  // bytes that may be applied before the next measurement
+	due       chan struct{} // size 1: signaled when those bytes are used up
 }
 
 // add counts an entry that is applied.
-func (g *growth) add(entry *raft.Log) {
-	if g.left.Add(-storedBytes(entry)) < 0 {
+func (g *logGrowth) add(entry *raft.Log) {
+	if g.bytesLeft.Add(-storedBytes(entry)) < 0 {
 		select {
 		case g.due <- struct{}{}:
 		default:
@@ -44,51 +44,52 @@ func (g *growth) add(entry *raft.Log) {
 
 func storedBytes(entry *raft.Log) int64 { return int64(len(entry.Data)) + storedOverhead }
 
-// logLimit returns the bytes of entries at which the log is truncated. It grows with the state, so that
-// snapshots cost no more than the entries, and a follower can install one before the log has moved on.
+// logLimit returns the size of the log, in bytes, at which it is truncated. The limit grows with the size of a
+// snapshot. So writing snapshots costs no more than writing entries, and a follower has time to install a snapshot
+// before the entries that follow it are deleted.
 func (r *Runtime) logLimit() int64 {
 	return max(cmp.Or(r.cfg.Snapshots.LogBytes, logBytesDefault), 3*r.snapshotBytes.Load()/2)
 }
 
-// retainedMax returns how many bytes of entries a compaction keeps for a follower that is catching up.
-// It needs those from before its transfer, and those that are written during it. The latter are smaller
-// than the snapshot if its link can carry the writes.
+// retainedMax returns how many bytes of entries a compaction keeps for a follower that receives a snapshot. The
+// follower needs all entries after the snapshot, including those written during the transfer. If its link can keep
+// up with the writes at all, the latter are smaller than the snapshot.
 func retainedMax(limit int64) int64 { return limit + limit/4 }
 
-// extendedLimit replaces the limit of the log while it keeps such entries.
+// extendedLimit returns the higher size limit that applies while the log keeps entries for such a follower.
 func extendedLimit(limit int64) int64 { return limit + limit/3 }
 
 // DiskBytes returns how much room the log and the snapshots may take.
 func (r *Runtime) DiskBytes() int64 {
-	// In units of the largest snapshot that the limit allows for: the log, whose pages may be half
-	// empty, takes three. Two snapshots are kept while a third is written. Two are for the entries
-	// that arrive meanwhile, and for growth, or for the entries and the snapshot that a follower needs.
+	// The unit is the largest snapshot that the limit allows for, which is 2/3 of the limit. The log takes three
+	// units, because its pages may be half empty. Snapshots take three: two are kept while a third is written. The
+	// last two units are for new entries and growth, or for the entries and the snapshot that a follower needs.
 	return 8 * (2 * r.logLimit() / 3)
 }
 
 // BoundLog keeps the log within its limit in bytes until ctx ends. raft itself counts only entries.
 func (r *Runtime) BoundLog(ctx context.Context) error {
-	grown := &r.machine.grown
+	growth := &r.machine.growth
 	for failing := false; ctx.Err() == nil; {
-		grown.left.Store(r.logLimit()) // entries that are applied from now on count
-		allowed := grown.left.Load()
+		growth.bytesLeft.Store(r.logLimit()) // count the entries that are applied during the truncation
+		allowed := growth.bytesLeft.Load()
 		room, err := r.truncateIfLarge(ctx)
 		if err != nil {
 			if !failing && ctx.Err() == nil {
 				r.log.Warn("cannot truncate the raft log yet", "error", err)
 			}
 			failing = true
-			wait.Sleep(ctx, boundRetry)
+			wait.Sleep(ctx, snapshotRetry)
 			continue
 		}
 		failing = false
 		select {
-		case <-grown.due: // from before
+		case <-growth.due: // discard an outdated signal
 		default:
 		}
-		if grown.left.Add(room-allowed) >= 0 {
+		if growth.bytesLeft.Add(room-allowed) >= 0 {
 			select {
-			case <-grown.due:
+			case <-growth.due:
 			case <-ctx.Done():
 			}
 		}
@@ -116,7 +117,7 @@ func (r *Runtime) truncateIfLarge(ctx context.Context) (roomBytes int64, err err
 		return 0, fmt.Errorf("write a snapshot: %w", err)
 	}
 	r.measureSnapshot()
-	if !s.retaining.Extended() {
+	if !s.retainingLog.Extended() {
 		return limit - limit/3, nil
 	}
 	limit = r.logLimit()
@@ -159,10 +160,11 @@ func measureLog(log raft.LogStore, trailingBytes int64) (totalBytes int64, trail
 	return totalBytes, trailing, err
 }
 
-// reload changes some of raft's settings. raft can only replace all at once, so callers take turns.
+// reload changes some of raft's settings. raft can only replace all of them at once, so a lock keeps concurrent
+// callers from undoing each other's changes.
 func (s *server) reload(change func(*raft.ReloadableConfig)) error {
-	s.reloading.Lock()
-	defer s.reloading.Unlock()
+	s.reloadMu.Lock()
+	defer s.reloadMu.Unlock()
 	c := s.raft.ReloadableConfig()
 	change(&c)
 	return s.raft.ReloadConfig(c)

@@ -10,13 +10,14 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/tuning"
 )
 
-// staleAfter is how long a dialed stream may be idle and still be used. A firewall may have dropped it
-// without a reset, and a request would wait for its whole timeout. Heartbeats come at least twice as often.
+// staleAfter is how long a dialed stream may be idle and still be reused. A firewall may silently drop an idle
+// stream, and a request on it would wait for its whole timeout. Heartbeats keep their stream from becoming stale.
 const staleAfter = 2 * tuning.Longest / tuning.HeartbeatsSent
 
-// generations tells which of the pooled streams to a server may still be used: those that were dialed in
-// its present generation (docs/internals/rules.md#s17). raft's pool cannot be emptied for one server, so
-// a [pacedStream] replaces its own connection. The zero value is ready to use.
+// generations invalidates the pooled streams to a server. Each server has a counter, its generation, and a stream
+// may be reused only if it was dialed in the current one (docs/internals/rules.md#s17). raft's pool cannot be
+// emptied for one server, so an outdated [dialedStream] replaces its own connection. The zero value is ready to
+// use.
 type generations struct {
 	mu      sync.Mutex
 	servers map[raft.ServerID]generation
@@ -24,7 +25,7 @@ type generations struct {
 
 type generation struct {
 	number uint64
-	term   uint64 // for which it was begun
+	term   uint64 // the raft term for which the generation was started
 }
 
 // of returns the number of a server's present generation.
@@ -34,15 +35,15 @@ func (g *generations) of(id raft.ServerID) uint64 {
 	return g.servers[id].number
 }
 
-// begin retires all streams to a server, for an election in the given term.
-func (g *generations) begin(id raft.ServerID, term uint64) {
+// invalidate makes all streams to a server outdated, for an election in the given term.
+func (g *generations) invalidate(id raft.ServerID, term uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.next(id, term)
 }
 
-// enter retires all streams to a server, unless that was already done for the given term.
-func (g *generations) enter(id raft.ServerID, term uint64) {
+// invalidateOnce is like invalidate, but does nothing if that was already done for the given term.
+func (g *generations) invalidateOnce(id raft.ServerID, term uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if term > g.servers[id].term {
@@ -50,8 +51,8 @@ func (g *generations) enter(id raft.ServerID, term uint64) {
 	}
 }
 
-// failed retires the generation of a stream that has failed, because the others probably share its fate.
-func (g *generations) failed(id raft.ServerID, number uint64) {
+// invalidateFailed ends the generation of a stream that has failed, because its other streams are probably dead too.
+func (g *generations) invalidateFailed(id raft.ServerID, number uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if present := g.servers[id]; present.number == number {
@@ -71,8 +72,8 @@ func (g *generations) next(id raft.ServerID, term uint64) {
 func (t *serialTransport) RequestVote(
 	id raft.ServerID, to raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse,
 ) error {
-	if args.LeadershipTransfer { // any other election has just begun with a pre-vote
-		t.generations.begin(id, args.Term)
+	if args.LeadershipTransfer { // in other elections, RequestPreVote has just dialed a new stream
+		t.generations.invalidate(id, args.Term)
 	}
 	return t.NetworkTransport.RequestVote(id, to, args, resp)
 }

@@ -25,38 +25,37 @@ import (
 // (docs/internals/rules.md#s17). That changes nothing in raft, and proves nothing: see [verifier].
 type serialTransport struct {
 	*raft.NetworkTransport
-	rpcs       chan raft.RPC             // requests for raft
-	raft       atomic.Pointer[raft.Raft] // nil until it is created
-	installing atomic.Pointer[raft.InstallSnapshotRequest]
-	own        time.Duration // the heartbeat with which raft runs
-	repeating  sync.WaitGroup
-	trips      roundTrips
-	commits    commitNews
-	standbys   standbyPace
-	behind     catchup.Tracker
-	received   atomic.Int64                           // bytes of the snapshot that is being installed
-	holdsBack  atomic.Pointer[func(term uint64) bool] // nil until raft is created
-	// generations is that of the streams below.
+	rpcs                chan raft.RPC             // requests for raft
+	raft                atomic.Pointer[raft.Raft] // nil until it is created
+	installing          atomic.Pointer[raft.InstallSnapshotRequest]
+	ownTimeout          time.Duration // this server's heartbeat timeout
+	repeating           sync.WaitGroup
+	trips               roundTrips
+	commits             commitNotifier
+	standbys            standbyLimiter
+	catchUps            catchup.Tracker
+	received            atomic.Int64                           // bytes of the snapshot that is being installed
+	shouldDelayCampaign atomic.Pointer[func(term uint64) bool] // nil until raft is created
+	// generations is shared with the underlying [raftStreams].
 	generations *generations
-	// yielded is the last term that this leader has given up. It sends nothing more in that term.
-	yielded atomic.Uint64
-	// agreed returns the heartbeat of the followers, or 0.
-	agreed func() time.Duration
-	// diverged checks entries before raft gets them; if it returns true, they are
-	// rejected.
-	diverged func(*raft.AppendEntriesRequest) bool
-	// trim removes from a request what raft has, but would refuse.
+	// yieldedTerm is the last term that this leader has given up. It sends nothing more in that term.
+	yieldedTerm atomic.Uint64
+	// committedTimeout returns the heartbeat timeout in the state, which the followers use, or 0 if none is committed.
+	committedTimeout func() time.Duration
+	// hasDiverged is called with each request before raft gets it. If it returns true, the request is rejected.
+	hasDiverged func(*raft.AppendEntriesRequest) bool
+	// trim removes an already stored entry from a repeated request; see [skipStored].
 	trim func(*raft.AppendEntriesRequest)
-	// committed takes the commit index of a leader, which may be beyond this node's log.
-	committed func(index uint64)
-	// stalled closes the stream of a snapshot that has stopped arriving.
-	stalled func()
-	// silent is called when a heartbeat to an instance has timed out.
-	silent func(instance string)
-	// sending is called when the transfer of a snapshot begins.
-	sending func(raft.ServerID, *raft.InstallSnapshotRequest)
-	once    sync.Once
-	closed  chan struct{}
+	// onLeaderCommit is called with the commit index in a leader's request, which may be beyond this node's log.
+	onLeaderCommit func(index uint64)
+	// onSnapshotStall closes the stream of a snapshot that has stopped arriving.
+	onSnapshotStall func()
+	// onHeartbeatTimeout is called when a heartbeat to an instance has timed out.
+	onHeartbeatTimeout func(instance string)
+	// onSendSnapshot is called when the transfer of a snapshot begins.
+	onSendSnapshot func(raft.ServerID, *raft.InstallSnapshotRequest)
+	once           sync.Once
+	closed         chan struct{}
 }
 
 // errEntriesRejected ends raft's attempt to send entries to a follower that has the
@@ -65,23 +64,24 @@ type serialTransport struct {
 // detect that it has diverged.
 var errEntriesRejected = errors.New("the follower has the preceding log entry but rejected the entries after it")
 
-// idleStreams is how many idle streams to a server stay open: one each for heartbeats,
-// entries and news of commits.
+// idleStreams is how many idle streams to a server stay open: one each for heartbeats, entries and commit notices.
 const idleStreams = 3
 
 func newSerialTransport(trans *raft.NetworkTransport, heartbeat time.Duration) *serialTransport {
-	t := &serialTransport{NetworkTransport: trans, rpcs: make(chan raft.RPC), closed: make(chan struct{}), own: heartbeat}
+	t := &serialTransport{
+		NetworkTransport: trans, rpcs: make(chan raft.RPC), closed: make(chan struct{}), ownTimeout: heartbeat,
+	}
 	t.generations = new(generations)
-	t.agreed = func() time.Duration { return 0 }
-	t.diverged = func(*raft.AppendEntriesRequest) bool { return false }
-	t.committed, t.stalled = func(uint64) {}, func() {}
+	t.committedTimeout = func() time.Duration { return 0 }
+	t.hasDiverged = func(*raft.AppendEntriesRequest) bool { return false }
+	t.onLeaderCommit, t.onSnapshotStall = func(uint64) {}, func() {}
 	t.trim = func(*raft.AppendEntriesRequest) {}
-	t.silent = func(string) {}
-	t.sending = func(raft.ServerID, *raft.InstallSnapshotRequest) {}
+	t.onHeartbeatTimeout = func(string) {}
+	t.onSendSnapshot = func(raft.ServerID, *raft.InstallSnapshotRequest) {}
 	t.trips.reset()
 	t.commits.reset()
-	t.commits.send = t.sendNews
-	t.standbys = standbyPace{servers: map[raft.ServerID]*pace{}}
+	t.commits.send = t.sendCommitNotice
+	t.standbys = standbyLimiter{servers: map[raft.ServerID]*standbyLimit{}}
 	trans.SetHeartbeatHandler(t.heartbeat)
 	return t
 }
@@ -90,10 +90,10 @@ func newSerialTransport(trans *raft.NetworkTransport, heartbeat time.Duration) *
 // after the next successful heartbeat: raft backs off after each failure and would leave
 // a server that is back without entries for up to 10 s.
 func (t *serialTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	if yielded := t.yielded.Load(); yielded != 0 && yielded == args.Term {
+	if yielded := t.yieldedTerm.Load(); yielded != 0 && yielded == args.Term {
 		return errYielded
 	}
-	t.generations.enter(id, args.Term)                    // a server without a vote has had no part in the election
+	t.generations.invalidateOnce(id, args.Term)           // the election has renewed only the streams to voters
 	if args.PrevLogEntry == 0 && len(args.Entries) == 0 { // a heartbeat
 		return t.sendHeartbeat(id, to, args, resp)
 	}
@@ -109,10 +109,10 @@ func (t *serialTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress,
 			return errEntriesRejected
 		}
 		if r := t.raft.Load(); r != nil && err == nil {
-			t.behind.Appended(id, args, resp, time.Since(began), r.CommitIndex())
+			t.catchUps.Appended(id, args, resp, time.Since(began), r.CommitIndex())
 		}
 		if err == nil && resp.Success {
-			t.rest(id, args) // before end, which lets news follow
+			t.throttle(id, args) // before end, which would allow a commit notice at once
 		}
 		end(err == nil && resp.Success)
 		if err == nil || !t.awaitHeartbeat(id, args.Term, heard) {
@@ -124,13 +124,13 @@ func (t *serialTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress,
 // interval returns the time between two heartbeats to a voter. It suits both the voter's timeout and this
 // leader's lease.
 func (t *serialTransport) interval() time.Duration {
-	return min(t.own, cmp.Or(t.agreed(), t.own)) / tuning.HeartbeatsSent
+	return min(t.ownTimeout, cmp.Or(t.committedTimeout(), t.ownTimeout)) / tuning.HeartbeatsSent
 }
 
 // sendHeartbeat sends a heartbeat when it is due. If an idle stream has been reset, it
 // tries the next one and then a new one at once: the server may be fine.
 func (t *serialTransport) sendHeartbeat(id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (err error) {
-	hurry := t.trips.nextAnswer(id) // no answer can come now, so only countRound notifies
+	hurry := t.trips.nextAnswer(id) // no heartbeat is in flight, so this fires only on a promotion
 	interval := t.interval()
 	timer := time.NewTimer(t.trips.pause(id, interval))
 	defer timer.Stop()
@@ -146,16 +146,16 @@ func (t *serialTransport) sendHeartbeat(id raft.ServerID, to raft.ServerAddress,
 		took := time.Since(began)
 		if err == nil {
 			if fastest, ok := t.trips.fastest(id); ok {
-				t.standbys.bulk.heard(began, took-fastest)
+				t.standbys.bulk.observeHeartbeat(began, took-fastest)
 			}
 			t.trips.add(id, took)
-			t.behind.Heard(id)
+			t.catchUps.Heard(id)
 			t.repeatHeartbeat(id, to, *args, interval)
 		} else {
-			t.trips.miss(id)
+			t.trips.recordMiss(id)
 		}
 		if err != nil && took >= requestTimeout {
-			t.silent(string(id))
+			t.onHeartbeatTimeout(string(id))
 		}
 		if _, down := errors.AsType[dialError](err); err == nil || down || took > interval {
 			return err
@@ -167,12 +167,12 @@ func (t *serialTransport) sendHeartbeat(id raft.ServerID, to raft.ServerAddress,
 // raftHeartbeats is how many heartbeats raft sends within its own timeout, at least.
 const raftHeartbeats = 5
 
-// repeatHeartbeat fills the time until raft's next heartbeat, if the followers run with so much shorter a
-// timeout that they would miss it.
+// repeatHeartbeat sends extra heartbeats until raft sends its next one. raft spaces heartbeats by the leader's own
+// timeout, so followers with a much shorter timeout would otherwise start an election in between.
 func (t *serialTransport) repeatHeartbeat(
 	id raft.ServerID, to raft.ServerAddress, args raft.AppendEntriesRequest, interval time.Duration,
 ) {
-	repeats := t.own / raftHeartbeats / interval
+	repeats := t.ownTimeout / raftHeartbeats / interval
 	if repeats == 0 {
 		return
 	}
@@ -186,8 +186,8 @@ func (t *serialTransport) repeatHeartbeat(
 			case <-t.closed:
 				return
 			}
-			var answer raft.AppendEntriesResponse // raft acts on that of its own heartbeat
-			if !t.leads(id, args.Term) || t.NetworkTransport.AppendEntries(id, to, &args, &answer) != nil {
+			var answer raft.AppendEntriesResponse // ignored: raft gets the answers to its own heartbeats
+			if !t.isLeaderOf(id, args.Term) || t.NetworkTransport.AppendEntries(id, to, &args, &answer) != nil {
 				return
 			}
 		}
@@ -202,19 +202,19 @@ func (t *serialTransport) awaitHeartbeat(id raft.ServerID, term uint64, heard <-
 	for {
 		select {
 		case <-heard:
-			return t.leads(id, term)
+			return t.isLeaderOf(id, term)
 		case <-t.closed:
 			return false
 		case <-ticker.C:
 		}
-		if !t.leads(id, term) {
+		if !t.isLeaderOf(id, term) {
 			return false
 		}
 	}
 }
 
-// leads reports whether this node is the leader of a server in the given term.
-func (t *serialTransport) leads(id raft.ServerID, term uint64) bool {
+// isLeaderOf reports whether this node is the leader of a server in the given term.
+func (t *serialTransport) isLeaderOf(id raft.ServerID, term uint64) bool {
 	r := t.raft.Load()
 	return r != nil && r.State() == raft.Leader && r.CurrentTerm() == term && slices.ContainsFunc(r.GetConfiguration().Configuration().Servers, func(s raft.Server) bool { return s.ID == id })
 }
@@ -250,11 +250,11 @@ func (t *serialTransport) run() {
 
 func (t *serialTransport) forward(rpc raft.RPC) {
 	if a, ok := rpc.Command.(*raft.AppendEntriesRequest); ok {
-		if t.diverged(a) {
+		if t.hasDiverged(a) {
 			rpc.Respond(nil, errDiverged)
 			return
 		}
-		t.committed(a.LeaderCommitIndex)
+		t.onLeaderCommit(a.LeaderCommitIndex)
 		t.trim(a)
 	}
 	snapshot, ok := rpc.Command.(*raft.InstallSnapshotRequest)
@@ -262,7 +262,7 @@ func (t *serialTransport) forward(rpc raft.RPC) {
 	if ok {
 		t.received.Store(0)
 		rpc.RespChan = answered
-		rpc.Reader = watchedReader{rpc.Reader, t.stalled, &t.received}
+		rpc.Reader = watchedReader{rpc.Reader, t.onSnapshotStall, &t.received}
 	}
 	select {
 	case t.rpcs <- rpc:
@@ -281,7 +281,8 @@ func (t *serialTransport) forward(rpc raft.RPC) {
 	}
 }
 
-// busyAfter is how long a heartbeat waits for raft. It must suit the shortest lease of a leader.
+// busyAfter is how long an incoming heartbeat waits for raft before the transport answers it. It must be well
+// below the shortest lease of a leader.
 const busyAfter = tuning.Shortest / 10
 
 // heartbeat forwards a heartbeat to raft, or answers it while raft is busy.
@@ -296,7 +297,7 @@ func (t *serialTransport) heartbeat(rpc raft.RPC) {
 			return // the stream ends with the transport
 		case <-busy.C:
 		}
-		if request, ok := rpc.Command.(*raft.AppendEntriesRequest); ok && t.follows(request) {
+		if request, ok := rpc.Command.(*raft.AppendEntriesRequest); ok && t.isFromLeader(request) {
 			header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}
 			rpc.Respond(&raft.AppendEntriesResponse{RPCHeader: header, Term: request.Term, Success: true}, nil)
 			return
@@ -304,8 +305,8 @@ func (t *serialTransport) heartbeat(rpc raft.RPC) {
 	}
 }
 
-// follows reports whether raft knows the sender of a request as the leader of its present term.
-func (t *serialTransport) follows(request *raft.AppendEntriesRequest) bool {
+// isFromLeader reports whether raft knows the sender of a request as the leader of its present term.
+func (t *serialTransport) isFromLeader(request *raft.AppendEntriesRequest) bool {
 	r := t.raft.Load()
 	if r == nil || r.CurrentTerm() != request.Term {
 		return false

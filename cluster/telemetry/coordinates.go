@@ -14,12 +14,12 @@ import (
 
 // Limits and rounding of coordinates, in seconds.
 const (
-	dimensions  = 8    // not counting the height
-	secondsMax  = 10.0 // maximum of each component and of a round trip
-	placeStep   = 1e-4 // published values are multiples of it
-	placeStay   = 5e-4 // moves up to this distance are not published,
-	placeShare  = 0.05 // nor moves up to this share of the distance to the origin
-	placedAfter = 8    // measured round trips before the first coordinate is published
+	dimensions     = 8    // not counting the height
+	secondsMax     = 10.0 // maximum of each component and of a round trip
+	coordinateStep = 1e-4 // published coordinates are rounded to multiples of this
+	moveMin        = 5e-4 // a move up to this distance is not published
+	moveShareMin   = 0.05 // a move up to this share of the distance to the origin is not published
+	roundTripsMin  = 8    // measured round trips before the first coordinate is published
 )
 
 // locator computes this node's coordinate from the round trips that memberlist measures.
@@ -70,7 +70,7 @@ func (l *locator) observe(node string, rtt time.Duration, payload []byte) {
 	for _, v := range p.Vec {
 		c.Vec = append(c.Vec, float64(v))
 	}
-	if !plausible(c.Vec, c.Height, c.Adjustment) || !(c.Error >= 0 && c.Error <= l.errorMax) {
+	if !isPlausible(c.Vec, c.Height, c.Adjustment) || !(c.Error >= 0 && c.Error <= l.errorMax) {
 		return
 	}
 	if _, err := l.client.Update(node, c, rtt); err == nil {
@@ -81,32 +81,32 @@ func (l *locator) observe(node string, rtt time.Duration, payload []byte) {
 // pongMax limits the size of an encoded pong.
 const pongMax = 256
 
-// plausible reports whether a coordinate has the right dimensions and all values in
+// isPlausible reports whether a coordinate has the right dimensions and all values in
 // range.
-func plausible(vec []float64, height, adjustment float64) bool {
+func isPlausible(vec []float64, height, adjustment float64) bool {
 	far := func(v float64) bool { return !(math.Abs(v) <= secondsMax) }
 	return len(vec) == dimensions && !slices.ContainsFunc(vec, far) && !far(height) && height >= 0 && !far(adjustment)
 }
 
-// settle returns the coordinate to publish after old. It returns old until the node has
-// moved noticeably.
-func (l *locator) settle(old *placement.Coordinate) *placement.Coordinate {
-	if l.measured.Load() < placedAfter {
+// stabilize returns the coordinate to publish. It keeps the last published one, old, until the node has moved
+// noticeably. It returns nil until enough round trips have been measured.
+func (l *locator) stabilize(old *placement.Coordinate) *placement.Coordinate {
+	if l.measured.Load() < roundTripsMin {
 		return nil
 	}
 	now := l.client.GetCoordinate()
-	if !plausible(now.Vec, now.Height, now.Adjustment) || old != nil && near(old, now) {
+	if !isPlausible(now.Vec, now.Height, now.Adjustment) || old != nil && near(old, now) {
 		return old
 	}
-	c := &placement.Coordinate{Height: roundPlace(now.Height), Adjustment: roundPlace(now.Adjustment)}
+	c := &placement.Coordinate{Height: roundCoordinate(now.Height), Adjustment: roundCoordinate(now.Adjustment)}
 	for _, v := range now.Vec {
-		c.Vec = append(c.Vec, roundPlace(v))
+		c.Vec = append(c.Vec, roundCoordinate(v))
 	}
 	return c
 }
 
-func roundPlace(seconds float64) float64 {
-	return float64(math.Round(seconds/placeStep)) / (1 / placeStep)
+func roundCoordinate(seconds float64) float64 {
+	return float64(math.Round(seconds/coordinateStep)) / (1 / coordinateStep)
 }
 
 // near reports whether a coordinate is too close to the published one to be worth
@@ -118,10 +118,10 @@ func near(old *placement.Coordinate, now *coordinate.Coordinate) bool {
 		size += v * v
 	}
 	change := math.Sqrt(moved) + math.Abs(now.Height-old.Height) + math.Abs(now.Adjustment-old.Adjustment)
-	return change <= max(placeStay, placeShare*(math.Sqrt(size)+now.Height))
+	return change <= max(moveMin, moveShareMin*(math.Sqrt(size)+now.Height))
 }
 
-func samePlace(a, b *placement.Coordinate) bool {
+func sameCoordinate(a, b *placement.Coordinate) bool {
 	if a == b || a == nil || b == nil {
 		return a == b
 	}

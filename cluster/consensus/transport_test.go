@@ -16,7 +16,7 @@ func TestOnlyPresentLeaderIsAnswered(t *testing.T) {
 		want := func(leader string, term uint64, answered bool) {
 			t.Helper()
 			heartbeat := &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ID: []byte(leader)}, Term: term}
-			if got := trans.follows(heartbeat); got != answered {
+			if got := trans.isFromLeader(heartbeat); got != answered {
 				t.Errorf("a %v answers %s in term %d: %t", r.State(), leader, term, got)
 			}
 		}

@@ -49,7 +49,7 @@ func TestBulkWindowFollowsLink(t *testing.T) {
 						sent := time.Now()
 						link.send(100)
 						time.Sleep(slowness)
-						w.heard(sent, time.Since(sent))
+						w.observeHeartbeat(sent, time.Since(sent))
 					}
 				})
 			}

@@ -12,9 +12,9 @@ import (
 // snapshotCheck is how often SnapshotReplayed looks whether a snapshot is due.
 const snapshotCheck = 10 * time.Second
 
-// SnapshotReplayed writes a snapshot soon after a start that had to apply many entries again.
-// raft first looks whether one is due after two minutes or more. So if a node ends more often
-// than that, its log would only grow, and each start would take longer than the last one.
+// SnapshotReplayed writes a snapshot soon after a start that had to replay many entries. By default, raft first
+// checks whether a snapshot is due after two minutes or more. If a node restarts more often than that, its log
+// would only grow, and each start would take longer than the last.
 func (r *Runtime) SnapshotReplayed(ctx context.Context) error {
 	config := r.raftConfig(0)
 	for age := snapshotCheck; age < config.SnapshotInterval && wait.Sleep(ctx, snapshotCheck); age += snapshotCheck {

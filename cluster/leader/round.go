@@ -14,7 +14,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/scheduler"
 )
 
-// newLeader returns the rules for nodes and their chains of a term that begins.
+// newLeader returns the [reconcile.Leader] that decides about nodes and their chains in a new term.
 func (t *leadership) newLeader() *reconcile.Leader {
 	planner := scheduler.NewPlanner()
 	return reconcile.New(reconcile.Config{
@@ -32,7 +32,7 @@ func (t *leadership) newLeader() *reconcile.Leader {
 	})
 }
 
-// timedPlan makes a pass of the scheduler, and measures it.
+// timedPlan runs one pass of the scheduler, and records its duration in the metrics.
 func (t *leadership) timedPlan(p *scheduler.Planner, in scheduler.Input, changes scheduler.Changes) scheduler.Plan {
 	began := time.Now()
 	plan := p.Plan(in, changes)
@@ -40,29 +40,30 @@ func (t *leadership) timedPlan(p *scheduler.Planner, in scheduler.Input, changes
 	return plan
 }
 
-// run makes passes until ctx ends.
+// run is the leader's main loop: it runs a round and waits for a change, until ctx ends. After a round that had
+// nothing to do, it pauses longer, so that a busy log does not keep a processor occupied with useless rounds.
 func (t *leadership) run(ctx context.Context) {
 	defer t.watchdog.nodes.wait()
 	for first := true; ctx.Err() == nil; first = false {
 		view := t.Consensus.View()
 		began := time.Now()
-		busy := t.pass(ctx)
+		busy := t.runRound(ctx)
 		ended := time.Now()
 		if first && ctx.Err() == nil {
 			t.Metrics.FirstDecisionSeconds.Set(ended.Sub(t.term.Elected).Seconds())
 		}
 		urgent := t.await(ctx, view)
 		vacated := t.Consensus.View().OwnedOn("").Len() > view.OwnedOn("").Len()
-		gap := passGap
+		gap := roundGap
 		if !busy && !urgent && !vacated {
-			gap = min(max(gap, idleShare*ended.Sub(began)), passGapMax)
+			gap = min(max(gap, idleGapFactor*ended.Sub(began)), roundGapMax)
 		}
 		wait.Sleep(ctx, gap-time.Since(ended))
 	}
 }
 
-// pass proposes the entries of one pass. It reports whether any had operations.
-func (t *leadership) pass(ctx context.Context) (busy bool) {
+// runRound proposes the entries of one round, one at a time. It reports whether any entry had operations.
+func (t *leadership) runRound(ctx context.Context) (busy bool) {
 	for ctx.Err() == nil {
 		t.watchdog.nodes.step()
 		t.ownerTimes.observe(t.Consensus.View(), t.Metrics)
@@ -76,8 +77,8 @@ func (t *leadership) pass(ctx context.Context) (busy bool) {
 	return busy
 }
 
-// await waits until there may be something to reconcile: a newer state than view, an observation, news of a
-// standing, or a timeout. It reports whether work is waiting for the next pass.
+// await waits until there may be something to reconcile: a newer state than view, a probe result, a change in
+// gossip or in a replica's status, or a timeout. It reports whether work is already waiting for the next round.
 func (t *leadership) await(ctx context.Context, view *fsm.View) (urgent bool) {
 	timeout := min(t.leader.Wake().Sub(t.clock.read()), clockStepMax/4)
 	if timeout <= 0 {
@@ -92,14 +93,15 @@ func (t *leadership) await(ctx context.Context, view *fsm.View) (urgent bool) {
 		t.leader.Notify()
 	case <-t.Gossip.Changed():
 		t.leader.Notify()
-	case <-t.standingsChanged:
+	case <-t.replicaStatusChanged:
 		return view.OwnedOn("").Len() > 0 // a vacant chain may get a primary
 	case <-timer.C:
 	}
 	return false
 }
 
-// commit commits an entry of a pass. After a failure, the next pass decides again.
+// commit proposes one entry of a round, and records the outcome. It does not retry: after a failure, the next
+// round decides again.
 func (t *leadership) commit(ctx context.Context, p *reconcile.Proposal) {
 	t.reportNodes(p)
 	t.watchdog.nodes.wait()
@@ -119,7 +121,7 @@ func (t *leadership) commit(ctx context.Context, p *reconcile.Proposal) {
 	}
 }
 
-// reportNodes logs what a proposal says about nodes, with the evidence.
+// reportNodes logs the changes of node states in a proposal, with their evidence, and the leases that it expires.
 func (t *leadership) reportNodes(p *reconcile.Proposal) {
 	gossiping := sync.OnceValue(evidence{t}.Gossiping)
 	for i := range p.Ops {

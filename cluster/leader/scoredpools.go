@@ -22,8 +22,9 @@ type scoredPools struct {
 	all     sync.WaitGroup
 }
 
-// follow starts and stops goroutines as a state needs them. They also end with ctx.
-func (s *scoredPools) follow(ctx context.Context, t *leadership, view *fsm.View) {
+// update starts the goroutines of each pool that the scorer places in view, and stops those of other pools. All
+// goroutines also stop when ctx ends.
+func (s *scoredPools) update(ctx context.Context, t *leadership, view *fsm.View) {
 	for id, cancel := range s.running {
 		if !view.Pool(id).Policy().Scored {
 			cancel()
@@ -37,30 +38,30 @@ func (s *scoredPools) follow(ctx context.Context, t *leadership, view *fsm.View)
 		if p.Policy().Scored && s.running[id] == nil {
 			ctx, cancel := context.WithCancel(ctx)
 			s.running[id] = cancel
-			s.all.Go(func() { t.advise(ctx, id) })
+			s.all.Go(func() { t.chooseOwners(ctx, id) })
 			s.all.Go(func() { t.evict(ctx, id) })
 		}
 		return true
 	})
 }
 
-// advise lets the scorer choose the owners of a pool's chains until ctx ends.
-func (t *leadership) advise(ctx context.Context, pool placement.PoolID) {
+// chooseOwners lets the scorer choose the owners of a pool's chains until ctx ends.
+func (t *leadership) chooseOwners(ctx context.Context, pool placement.PoolID) {
 	g := guard.Guard{Log: &t.scorer.log, Registry: t.Registry}
 	var last *scoring.Watch
 	within := func(limit time.Duration) leases.RunFunc {
 		return func(in scheduler.Input, work func(scheduler.Input)) {
-			in = t.watched(in)
+			in = t.withWatchedScorer(in)
 			if in.Watch != nil && last != nil && last.Install == in.Watch.Install && !last.Abandoned() {
-				in.Watch = last // so that the adviser can go on with its placer
+				in.Watch = last // with the same watch, the adviser can reuse its earlier work
 			}
 			last = in.Watch
-			_ = g.Run(ctx, in, guard.Patience{Total: limit}, work) // the log has the trouble
+			_ = g.Run(ctx, in, guard.Patience{Total: limit}, work) // the guard records failures in t.scorer.log
 		}
 	}
-	adviser := t.steward.NewAdviser(pool)
+	adviser := t.poolManager.NewAdviser(pool)
 	adviser.Run = within(guard.LateAfter)
-	adviser.RunFirstUses = within(hangAfter)
+	adviser.RunFirstUses = within(scorerCallTimeout)
 	ticker := time.NewTicker(time.Second)
 	defer ticker.Stop()
 	for ctx.Err() == nil {
@@ -79,13 +80,13 @@ func (t *leadership) advise(ctx context.Context, pool placement.PoolID) {
 // evict commits the evictions of a pool until ctx ends.
 func (t *leadership) evict(ctx context.Context, pool placement.PoolID) {
 	g := guard.Guard{Log: &t.scorer.log, Registry: t.Registry}
-	evictor := t.steward.NewEvictor(pool)
+	evictor := t.poolManager.NewEvictor(pool)
 	evictor.Run = func(in scheduler.Input, work func(scheduler.Input)) {
-		if in = t.watched(in); in.Watch == nil {
+		if in = t.withWatchedScorer(in); in.Watch == nil {
 			work(in)
 			return
 		}
-		_ = g.Try(ctx, in, guard.Patience{Call: hangAfter}, work) // the log has the trouble
+		_ = g.Try(ctx, in, guard.Patience{Call: scorerCallTimeout}, work) // the guard records failures in t.scorer.log
 	}
 	for ctx.Err() == nil {
 		e := evictor.Plan(t.Registry.Installs())
@@ -99,7 +100,8 @@ func (t *leadership) evict(ctx context.Context, pool placement.PoolID) {
 	}
 }
 
-// awaitOutcome commits an empty entry. After it, the state shows what has become of earlier proposals.
+// awaitOutcome commits an empty entry, retrying until ctx ends. Once that entry is applied, every earlier proposal
+// has either been applied or never will be.
 func (t *leadership) awaitOutcome(ctx context.Context) {
 	for wait.Sleep(ctx, proposeRetry) {
 		_, err := t.propose(ctx, "empty entry", consensus.Fence{Term: t.term.Number})

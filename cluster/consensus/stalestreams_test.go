@@ -70,10 +70,10 @@ func TestRequestsAvoidDeadStreams(t *testing.T) {
 func TestIdleStreamIsNoConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disconnects := 0
-		streams := &raftStreams{onDisconnect: func() { disconnects++ }, open: map[string]*accepted{}}
+		streams := &raftStreams{onDisconnect: func() { disconnects++ }, open: map[string]*acceptedStreams{}}
 		accept := func() net.Conn {
 			near, _ := net.Pipe()
-			return streams.counted(near, "a")
+			return streams.track(near, "a")
 		}
 		idle := accept()
 		accept() // a firewall has dropped it

@@ -24,7 +24,8 @@ func seal(value []byte, sum uint32) []byte {
 	return binary.BigEndian.AppendUint32(sealed, sum)
 }
 
-// unseal checks the checksum of a stored value against that of sum, and removes it.
+// unseal verifies the checksum at the end of a stored value, and returns the value without it. sum computes the
+// expected checksum.
 func unseal(stored []byte, sum func(value []byte) uint32) ([]byte, error) {
 	at := len(stored) - sealBytes
 	if at < 0 || string(stored[at:at+len(sealMark)]) != sealMark {

@@ -16,8 +16,8 @@ import (
 	"github.com/holdfast-cluster/holdfast/internal/verdict"
 )
 
-// newExaminer returns the rules for slow nodes of a term that begins.
-func (t *leadership) newExaminer(guessed *time.Time) *verdict.Examiner {
+// newSlowDetector returns the slow-node detector for a new term.
+func (t *leadership) newSlowDetector(blindHandOverAt *time.Time) *verdict.Examiner {
 	return verdict.NewExaminer(verdict.Config{
 		Node:        t.Node,
 		Instance:    t.Consensus.Instance(),
@@ -27,21 +27,22 @@ func (t *leadership) newExaminer(guessed *time.Time) *verdict.Examiner {
 		Probes:      t.leader.Probes,
 		Lag:         t.Lag,
 		ReportEvery: links.Every,
-		Guessed:     guessed,
+		Guessed:     blindHandOverAt,
 	})
 }
 
-// ReportLinks records which channels of an instance fail. It does nothing unless this node leads.
+// ReportLinks records a node's report of its failing network links. It does nothing unless this node leads.
 func (l *Loop) ReportLinks(instance string, faults rpc.LinkFaults) {
 	if t := l.current.Load(); t != nil {
-		t.examiner.Report(instance, faults)
+		t.slowDetector.Report(instance, faults)
 	}
 }
 
-// examine makes the calls of the examiner, and acts on its verdicts, until ctx ends.
-func (t *leadership) examine(ctx context.Context) {
+// detectSlowNodes sends the link probes and gossip pings that the slow-node detector asks for, and acts on the
+// detector's verdicts, until ctx ends.
+func (t *leadership) detectSlowNodes(ctx context.Context) {
 	var calls sync.WaitGroup
-	outcomes := make(chan func()) // only this goroutine may tell the examiner
+	outcomes := make(chan func()) // results come back here, because only this goroutine may record them
 	deliver := func(record func()) {
 		select {
 		case outcomes <- record:
@@ -60,10 +61,10 @@ func (t *leadership) examine(ctx context.Context) {
 		case <-tick.C:
 			tick.Reset(time.Until(beat.Next(ctx, verdict.ExamineEvery)))
 			view := t.Consensus.View()
-			echoes, pings := t.examiner.Due(view)
-			for _, e := range echoes {
+			linkProbes, pings := t.slowDetector.Due(view)
+			for _, e := range linkProbes {
 				calls.Go(func() {
-					outcome := t.echo(ctx, e)
+					outcome := t.probeLink(ctx, e)
 					deliver(func() { e.Done(outcome) })
 				})
 			}
@@ -73,13 +74,14 @@ func (t *leadership) examine(ctx context.Context) {
 					deliver(func() { p.Done(answered) })
 				})
 			}
-			t.carryOut(ctx, view, t.examiner.Judge(view), &calls)
+			t.applyVerdict(ctx, view, t.slowDetector.Judge(view), &calls)
 		}
 	}
 }
 
-// echo makes one echo. If this process was paused meanwhile, the outcome says nothing.
-func (t *leadership) echo(ctx context.Context, e verdict.Echo) verdict.Echoed {
+// probeLink sends one link probe and times it. If this process was paused meanwhile, the time is meaningless, and
+// probeLink returns the zero value.
+func (t *leadership) probeLink(ctx context.Context, e verdict.Echo) verdict.Echoed {
 	ctx, cancel := context.WithTimeout(ctx, verdict.EchoTimeout)
 	defer cancel()
 	_, steady := t.clock.readSteady()
@@ -95,8 +97,9 @@ func (t *leadership) echo(ctx context.Context, e verdict.Echo) verdict.Echoed {
 	return verdict.Echoed{Answer: &answer, Took: took}
 }
 
-// carryOut commits the conditions of a verdict, and hands over if that is due. The next round repeats what fails.
-func (t *leadership) carryOut(ctx context.Context, view *fsm.View, v verdict.Verdict, calls *sync.WaitGroup) {
+// applyVerdict commits the node conditions that the detector has found, and hands leadership over if this node
+// should not lead. Whatever fails is tried again with the next verdict.
+func (t *leadership) applyVerdict(ctx context.Context, view *fsm.View, v verdict.Verdict, calls *sync.WaitGroup) {
 	t.reportConditions(v.Ops)
 	if v.OwnDisk != "" && t.yield(ctx, view, v.OwnDisk, calls) {
 		return
@@ -104,22 +107,23 @@ func (t *leadership) carryOut(ctx context.Context, view *fsm.View, v verdict.Ver
 	if len(v.Ops) > 0 {
 		_, _ = t.propose(ctx, "conditions of nodes", consensus.Fence{}, v.Ops...)
 	}
-	t.yield(ctx, view, v.OwnLink, calls) // the commit may have taken long, so the probes are read only now
+	t.yield(ctx, view, v.OwnLink, calls) // after the commit, which may take long, so that the probe results are current
 }
 
-// yield tries to hand leadership over if that is due, and reports whether this node no longer leads.
+// yield hands leadership over if the detector finds that this node should not lead. slow is why this node is slow,
+// or "". yield reports whether this node no longer leads.
 func (t *leadership) yield(ctx context.Context, view *fsm.View, slow string, calls *sync.WaitGroup) bool {
-	h := t.examiner.HandOver(view, t.watchdog.whyStalled(), slow)
+	h := t.slowDetector.HandOver(view, t.watchdog.whyStalled(), slow)
 	if h == nil {
 		return false
 	}
-	// A log that nobody reads may be what has stalled the pass, so the hand-over does not wait for it.
+	// Log on another goroutine: a blocked logger may be what has stalled the round, and must not block the hand-over.
 	calls.Go(func() { t.Logger.Warn("this node should not lead: handing over", "why", h.Why) })
 	transferring, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
 	unfit := func(s raft.Server) bool { return !slices.Contains(h.To, string(s.ID)) }
 	err := t.raft.TransferAmong(transferring, slices.DeleteFunc(t.voters(), unfit))
-	t.examiner.Yielded()
+	t.slowDetector.Yielded()
 	if err != nil && ctx.Err() == nil {
 		t.Logger.Warn("cannot hand leadership over; will retry", "error", err)
 	}

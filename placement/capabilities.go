@@ -16,7 +16,7 @@ import (
 type Capability struct {
 	Key      string
 	Number   float64 // finite; 0 for a text
-	Text     string  // of a number: its spelling, if that is kept; see [ParseCapability]
+	Text     string  // the value of a text; for a number, its original spelling if [ParseCapability] kept that
 	IsNumber bool
 }
 
@@ -120,7 +120,7 @@ func ParseCapability(word string) (Capability, error) {
 	}
 	value = strings.TrimSpace(value)
 	c := Capability{Key: strings.TrimSpace(key), Text: value}
-	if n, ok := typedNumber(value); ok {
+	if n, ok := parseTypedNumber(value); ok {
 		c.Number, c.IsNumber = n+0, true
 		if _, usual := parseNumber(value); usual && !losesZeros(value) {
 			c.Text = ""
@@ -137,19 +137,20 @@ func ParseCapability(word string) (Capability, error) {
 	return c, Capabilities{c}.Check()
 }
 
-// losesZeros reports whether a decimal number has zeros that its value does not, as 1.10 and 07.
+// losesZeros reports whether parsing a decimal number would lose leading or trailing zeros, as in 07 or 1.10.
 func losesZeros(value string) bool {
 	whole, fraction, _ := strings.Cut(value, ".")
 	return strings.Trim(value, "0123456789.") == "" && !strings.ContainsAny(value, "eE") &&
 		(len(whole) > 1 && whole[0] == '0' || strings.HasSuffix(fraction, "0"))
 }
 
-// typedNumber reads the value of a new capability. Stored values are read by parseNumber.
-func typedNumber(value string) (float64, bool) {
+// parseTypedNumber parses a number as a user types it on the command line. It accepts more spellings of units than
+// parseNumber, which reads the values in the replicated state.
+func parseTypedNumber(value string) (float64, bool) {
 	if n, ok := parseNumber(value); ok {
 		return n, true
 	}
-	// One letter more often ends a name than a size: 4k, 1080p, 7B.
+	// A single trailing letter usually marks a name (4k, 1080p, 7B), so only K, M, G and T count as units.
 	unit := strings.TrimLeft(value, "0123456789. ")
 	if unit == "" || len(unit) == 1 && !strings.ContainsAny(unit, "KMGT") || !unicode.IsLetter(rune(unit[0])) {
 		return 0, false

@@ -5,20 +5,25 @@ import "slices"
 // ceilingsMax limits [Replication].Ceilings.
 const ceilingsMax = 8
 
-// Ceiling is where an earlier primary said that its writes end. Replicas get their writes from the primary, so
-// one that has more proves that the primary's data went back in time (docs/internals/rules.md#r12). It is
-// immutable.
+// Ceiling is the position at which a former primary of a database reported that its writes end
+// (docs/internals/rules.md#r12). It is immutable.
+//
+// Replicas get their writes from the primary, so a replica above the ceiling proves that the primary has lost
+// data. Suppose that primary A and replica B are at offset 100. While B is down, A's volume is restored from a
+// snapshot at offset 60, and A becomes the primary again. Without a ceiling at 60, B would return, copy A, and
+// silently lose 40 confirmed writes.
 type Ceiling struct {
-	Token Token    // of that primary
-	At    Position // no copy is above it, except under a later token
-	Nodes []NodeID // the members of that time whose seals have not confirmed this yet
+	Token Token    // the fencing token of the former primary
+	At    Position // no copy should be past this position, except under a later token
+	Nodes []NodeID // the members of that time that have not yet sealed at or below the ceiling
 }
 
 func (c *Ceiling) exceededBy(node NodeID, p Position) bool {
 	return p.Token <= c.Token && p.Compare(c.At) > 0 && slices.Contains(c.Nodes, node)
 }
 
-// Exceeded returns the ceiling that the sealed copy on node is above, or nil. Its position p may be nil.
+// Exceeded returns the first ceiling that the node's sealed copy, at position p, is above. It returns nil if
+// there is none, or if p is nil.
 func (r *Replication) Exceeded(node NodeID, p *Position) *Ceiling {
 	for i := range r.Ceilings {
 		if p != nil && r.Ceilings[i].exceededBy(node, *p) {
@@ -28,7 +33,9 @@ func (r *Replication) Exceeded(node NodeID, p *Position) *Ceiling {
 	return nil
 }
 
-// CeilingsAfter returns the ceilings after a grant with these seals, whose primary begins at from.
+// CeilingsAfter returns the ceilings to keep when a new primary is chosen from these seals and starts at
+// position from. It adds a ceiling if the last primary has sealed, and removes the ceilings that all of their
+// members have confirmed.
 func (r *Replication) CeilingsAfter(seals []Seal, from Position) (open []Ceiling) {
 	all := slices.Clone(r.Ceilings)
 	if i := slices.IndexFunc(seals, func(s Seal) bool { return s.Node == r.Primary }); i >= 0 {
@@ -43,19 +50,21 @@ func (r *Replication) CeilingsAfter(seals []Seal, from Position) (open []Ceiling
 			open = append(open, c)
 		}
 	}
-	// An absent member stands still under the first token that it has missed, so the oldest ceilings matter as
-	// much as the newest.
+	// Remove a ceiling from the middle. A member that has long been absent is checked against the ceiling from
+	// when it left, so the oldest ceilings matter as much as the newest.
 	if len(open) > ceilingsMax {
 		open = slices.Delete(open, ceilingsMax/2, ceilingsMax/2+1)
 	}
 	return open
 }
 
-// ceilingOf returns the ceiling of the last primary, which has sealed at end.
+// ceilingOf returns the ceiling of the last primary. end is the position of its seal, and from is the position
+// at which the next primary starts.
 func (r *Replication) ceilingOf(end, from Position) Ceiling {
 	bounds := []Position{end, from}
-	// A primary that was never promoted says nothing about earlier tokens. Its killed predecessor may have
-	// unconfirmed writes beyond it.
+	// If the last primary was chosen but never promoted, its seal does not limit the writes under earlier tokens:
+	// its killed predecessor may have unconfirmed writes past that seal. So raise the ceiling above all earlier
+	// tokens.
 	if r.From == nil || (end.Token == r.From.Token && end.Offset >= r.From.Offset) {
 		bounds = append(bounds, Position{Token: r.Seal})
 	}

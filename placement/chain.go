@@ -44,7 +44,7 @@ type Holder struct {
 	Lost        bool   // out of reach for the repair delay, but not removed (docs/internals/rules.md#s1)
 	Unconfirmed bool   // not in an inventory of the node's current incarnation yet (docs/internals/rules.md#s2)
 	Unsaved     bool   // its node has owned the chain, and not yielded cleanly (docs/internals/rules.md#s38)
-	Interrupted bool   // it is Unsaved, although no hand-over has failed
+	Interrupted bool   // Unsaved is set, but not because a hand-over failed
 	Since       Time   // when Phase or Unconfirmed was last set
 	Source      NodeID // node to pull from; "" for the chain's first copy
 	SHA256      string // of the copy's content, "" without content
@@ -54,8 +54,8 @@ type Holder struct {
 // Cause says why a move is made. Each cause has its own budget.
 type Cause string
 
-// Causes, by descending priority. CauseExcess only drops surplus copies and opens no move.
-// CauseOwner is that of all changes of an owner.
+// Causes, by descending priority. CauseExcess only drops surplus copies and opens no move. CauseOwner is the
+// cause of every change of owner.
 const (
 	CauseForced     Cause = "forced"
 	CauseRepair     Cause = "repair"
@@ -105,11 +105,11 @@ type Move struct {
 	ScoreTo    Score
 	Unbudgeted bool // does not count against the budgets: opened by or for an upload (docs/internals/rules.md#s3), or small
 
-	// These are known from feature level 13 on (docs/internals/rules.md#s35).
+	// The following fields are set from feature level 13 on (docs/internals/rules.md#s35).
 	Rate        int64 // bytes per second, over the last move deadline or more; 0 = not measured yet
-	Marked      Time  // when the present measurement began; Never = with the holder
-	MarkedBytes int64 // BytesDone at that time
-	Relief      bool  // it counts in a round of From; see [Relief]
+	Marked      Time  // when the current measurement of Rate began; Never = when the target was assigned
+	MarkedBytes int64 // BytesDone at the time Marked
+	Relief      bool  // the move counts towards the current batch of moves off From; see [Relief]
 }
 
 // Backoff excludes a failed target for a while.
@@ -139,7 +139,7 @@ type Chain struct {
 	LastConstraint Time        // start of the cooldown for constraint moves
 	ReturnBans     []ReturnBan // nodes to which balance may not move copies back yet
 	LastDecision   Revision    // revision of its last decision record, 0 = none
-	EverReady      bool        // it has had a ready copy, so none may be made from nothing again (docs/internals/rules.md#s1)
+	EverReady      bool        // a copy has been ready, so new ones may not start empty (docs/internals/rules.md#s1)
 
 	// AwaitsContent says that a client is about to write new content while copies are
 	// missing. Holders are then assigned without a source, and wait for the client's bytes.
@@ -149,14 +149,14 @@ type Chain struct {
 	Content     *Content
 	Backoffs    []Backoff
 	Quarantine  *Quarantine
-	PinnedUntil Time // balance leaves the chain alone before; Never = an operator did not pin it for a time
+	PinnedUntil Time // when an operator's temporary pin against balance moves ends; Never = no such pin
 	// Foreign lists the nodes with a copy that this cluster neither made nor adopted, in
 	// order. The copy is kept; see [View.Occupied]. The slice is immutable.
 	Foreign []NodeID
-	// LastResort lists the nodes of Foreign whose copy gives way to a move or repair that has no other suitable
-	// target (docs/internals/rules.md#s38). The slice is immutable.
+	// LastResort lists the nodes of Foreign whose foreign copy may be replaced if a move or repair has no other
+	// suitable target (docs/internals/rules.md#s38). The slice is immutable.
 	LastResort []NodeID
-	Key        string // for which a pool has created the chain on demand; level 10
+	Key        string // the key for which a pool created this chain on demand; since feature level 10
 }
 
 // Holder returns the holder on node, or nil.

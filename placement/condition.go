@@ -20,7 +20,7 @@ type ConditionKind string
 
 // Kinds of conditions (docs/internals/rules.md#s18).
 const (
-	ConditionFailing     ConditionKind = "failing"     // why it is suspect, sick or dead; ends when it is alive
+	ConditionFailing     ConditionKind = "failing"     // why the node is suspect, sick or dead; ends when it is alive
 	ConditionSlowDisk    ConditionKind = "slow-disk"   // its synced writes are much slower than those of the others
 	ConditionSlowLink    ConditionKind = "slow-link"   // its network is much slower than that of the others, or loses packets
 	ConditionService     ConditionKind = "service"     // its service fails the health check
@@ -28,7 +28,8 @@ const (
 	ConditionName        ConditionKind = "name"        // a host name does not resolve, or to a wrong address
 )
 
-// Kinds of conditions that name a broken channel between a node and the others. The cause has the direction.
+// Kinds of conditions for a broken channel between a node and its peers. [Condition].Why says in which
+// direction the channel is broken.
 const (
 	ConditionGossip ConditionKind = "gossip"
 	ConditionRaft   ConditionKind = "raft"
@@ -38,7 +39,7 @@ const (
 // ConditionOverloaded says that the run queue or the memory of a node is too high, and has not recovered.
 const ConditionOverloaded ConditionKind = "overloaded"
 
-// ConditionStalled says that a pass which a node began as the leader makes no progress.
+// ConditionStalled says that work which the node began in its leader loop has stopped making progress.
 const ConditionStalled ConditionKind = "stalled"
 
 // Level returns the feature level from which the state has conditions of a known kind.
@@ -81,8 +82,8 @@ func CheckWhy(why string) error {
 	return nil
 }
 
-// CleanWhy makes any text, such as an error from another node, acceptable to [CheckWhy]. A long one
-// loses its middle, because errors end with their cause.
+// CleanWhy makes any text, such as an error from another node, acceptable to [CheckWhy]. It shortens a long
+// text in the middle, because errors end with their cause.
 func CleanWhy(text string) string {
 	if len(text) > WhyMax {
 		const gap, head = " ... ", WhyMax / 4

@@ -92,11 +92,11 @@ type Config struct {
 	// DeleteGrace is how long the deletion of a chain can be undone, and how long a replaced
 	// version is kept. Default 24 h; 0 = deletions are final.
 	DeleteGrace time.Duration
-	// BalanceResources lists the resources that balance levels, joined by commas: load, bytes,
-	// copies, named ones, or * for all named ones. "" (default) means "load,bytes,*".
+	// BalanceResources lists the resources whose use the rebalancer evens out, joined by commas: load, bytes,
+	// copies, named resources, or * for all named resources. "" (default) means "load,bytes,*".
 	BalanceResources string
-	// DiskFull is the share of a node's capacity beyond which its disk counts as full: copies
-	// leave it, and only those come that need its zone or rack. 0.1..1; 0 (default) means 0.95.
+	// DiskFull is the share of a node's capacity beyond which its disk counts as full. Copies move off such a
+	// node, and it gets a new copy only if the chain needs its zone or rack. 0.1..1; 0 (default) means 0.95.
 	DiskFull float64
 	// StateQuota limits the memory of the state: past it, new chains and larger specs are refused. A new
 	// cluster has QuotaAuto, an upgraded one only warns.
@@ -104,14 +104,16 @@ type Config struct {
 	// ReturnBanCooldowns is for how many cooldowns the rebalancer may not move a copy back to a node
 	// that it has left. Default 10; [NoReturnBan] turns the ban off.
 	ReturnBanCooldowns BanLength
-	// LoadHalfLife is the half-life of the slow average of measured loads, which copies follow. A longer
-	// one makes fewer moves, and answers a shift later. Default 40 min; [NoAverage] turns it off.
+	// LoadHalfLife is the half-life of the moving average of measured loads by which copies are placed. A longer
+	// half-life causes fewer moves, but reacts later when load shifts. Default 40 min; [NoAverage] turns averaging
+	// off.
 	LoadHalfLife HalfLife
 	// EvictAfter is how long a copy must stay below the floor before the rebalancer evicts it, or hands its
 	// ownership over. Default 0: at once.
 	EvictAfter time.Duration
-	// EvictShare is the share of a node's chains that users' scores may take from it in one round, and at least
-	// one chain. Above 0 and up to 1; 0 (default) means 1: all at once.
+	// EvictShare is the share of a node's chains that may be evicted in one batch (see [Relief]) because a user's
+	// score for the node is low. A batch has at least one chain. Above 0 and up to 1; 0 (default) means 1: all at
+	// once.
 	EvictShare float64
 }
 
@@ -134,8 +136,8 @@ func DefaultConfig() Config {
 	}
 }
 
-// WithOwnership returns c with defaults for the fields about owners that are zero. Below
-// feature level 4, all of them are zero.
+// WithOwnership returns c with defaults for those of LeaseTTL, HandoverTimeout and OwnerCooldown that are
+// zero. Below feature level 4, all three are zero.
 func (c Config) WithOwnership() Config {
 	d := DefaultConfig()
 	c.LeaseTTL = cmp.Or(c.LeaseTTL, d.LeaseTTL)
@@ -144,7 +146,7 @@ func (c Config) WithOwnership() Config {
 	return c
 }
 
-// WithoutOwnership returns c with zero fields about owners.
+// WithoutOwnership returns c with LeaseTTL, HandoverTimeout and OwnerCooldown set to zero.
 func (c Config) WithoutOwnership() Config {
 	c.LeaseTTL, c.HandoverTimeout, c.OwnerCooldown = 0, 0, 0
 	return c
@@ -198,9 +200,9 @@ func (c Config) Validate() error {
 		}
 	}
 	for _, f := range []struct {
-		name    string
-		v       time.Duration
-		at, end time.Duration
+		name      string
+		v         time.Duration
+		low, high time.Duration
 	}{
 		{"cooldown", c.Cooldown, 0, DurationMax},
 		{"evict_after", c.EvictAfter, 0, DurationMax},
@@ -223,8 +225,8 @@ func (c Config) Validate() error {
 		{"handover_timeout", owners.HandoverTimeout, time.Second, time.Hour},
 		{"owner_cooldown", owners.OwnerCooldown, time.Second, DurationMax},
 	} {
-		if f.v < f.at || f.v > f.end {
-			return FieldErrorf(f.name, "%v is not within %v..%v", f.v, f.at, f.end)
+		if f.v < f.low || f.v > f.high {
+			return FieldErrorf(f.name, "%v is not within %v..%v", f.v, f.low, f.high)
 		}
 	}
 	if c.SwapMode != PlaceFirst && c.SwapMode != EvictFirst {
@@ -238,8 +240,8 @@ func (c Config) Validate() error {
 
 func (c Config) validateCounts() error {
 	for _, f := range []struct {
-		name       string
-		v, at, end int64
+		name         string
+		v, low, high int64
 	}{
 		{"moves_max", int64(c.MovesMax), 1, 1 << 20},
 		{"balance_moves_max", int64(c.BalanceMovesMax), 0, int64(c.MovesMax)},
@@ -253,8 +255,8 @@ func (c Config) validateCounts() error {
 		{"content_size_max", c.ContentSizeMax, 1, SizeBytesMax},
 		{"move_bandwidth", c.MoveBandwidth, 0, SizeBytesMax},
 	} {
-		if f.v < f.at || f.v > f.end {
-			return FieldErrorf(f.name, "%d is not within %d..%d", f.v, f.at, f.end)
+		if f.v < f.low || f.v > f.high {
+			return FieldErrorf(f.name, "%d is not within %d..%d", f.v, f.low, f.high)
 		}
 	}
 	if c.MaxVoters%2 == 0 {

@@ -2,7 +2,7 @@ package placement
 
 import "time"
 
-// Space says how much room a copy of a chain with acks has on its volume (docs/internals/rules.md#r5).
+// Space says how much room a copy of a database has on its volume (docs/internals/rules.md#r5).
 type Space int
 
 // Values of [Space], from best to worst.
@@ -12,19 +12,19 @@ const (
 	SpaceFull                // writes fail, or soon will
 )
 
-// Vitals are what the software of a chain with acks says about a copy, besides its position. They prove
-// nothing. The zero value is that of an adapter that says nothing.
+// Vitals is the health that an adapter reports for a copy of a database. Unlike the copy's [Position], it is
+// no evidence of which writes the copy has. The zero value means that the adapter reports no health.
 type Vitals struct {
-	// Busy is for how long the server has worked on a slow command, in whole seconds; 0 = it does not. The
-	// rest of the [Standing] is then from before.
+	// Busy is how long the database server has been working on a slow command, in whole seconds; 0 = not busy.
+	// While the server is busy, the rest of the [Standing] keeps its earlier values.
 	Busy      time.Duration
 	Space     Space
 	FreeBytes *uint64 // rounded down by less than 1 %; nil = unknown
-	SizeBytes *uint64 // likewise
+	SizeBytes *uint64 // the size of the copy, rounded like FreeBytes; nil = unknown
 	Applied   *uint64 // the offset up to which a replica has replayed; nil = unknown
-	// NotApplying says that Applied has long stood still behind the position.
+	// NotApplying says that the replica has received writes, but Applied has not advanced for a long time.
 	NotApplying bool
-	Progress    uint64 // changes while the copy is being filled and advances
+	Progress    uint64 // changes whenever the filling of the copy makes progress
 	Warning     string
 }
 
@@ -46,8 +46,9 @@ func (v *Vitals) whyNoSuccessor(primary *Vitals) string {
 	return ""
 }
 
-// DataEnd returns where the data of the copy ends, with or without proof, or nil if that is unknown. It is
-// only for an operator's grant (docs/internals/rules.md#r7).
+// DataEnd returns the copy's Position or, without one, its Unproven position. It returns nil if both are
+// unknown. The result may be a guess, so it only serves an operator who chooses a primary by hand
+// (docs/internals/rules.md#r7).
 func (s *Standing) DataEnd() *Position {
 	if s.Position != nil {
 		return s.Position

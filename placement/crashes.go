@@ -2,11 +2,11 @@ package placement
 
 import "time"
 
-// What a pool remembers of crashes (docs/internals/rules.md#w17).
+// Limits for how a pool handles crashes of its workers (docs/internals/rules.md#w17).
 const (
-	CrashesMax  = 128              // the last ones
-	CrashMemory = 15 * time.Minute // older ones do not count against a name
-	// CrashLoop is from how many crashes on the sessions of a name start on probation.
+	CrashesMax  = 128              // how many recent crashes a pool remembers
+	CrashMemory = 15 * time.Minute // how long a crash counts against the worker's name
+	// CrashLoop is the number of recent crashes after which new workers with the same name start on probation.
 	CrashLoop = 2
 	// ProbationMin is how long a first probation lasts. It doubles with each further failure, up to
 	// probationDoublings times.
@@ -14,27 +14,29 @@ const (
 	probationDoublings = 4
 	// ProbationChains is how many chains a worker on probation gets while others have room.
 	ProbationChains = 1
-	// QuarantineEnds is how long a blamed chain must stay with one owner to be trusted again.
+	// QuarantineEnds is how long a chain that was blamed for crashes must stay with one owner to be trusted again.
 	QuarantineEnds = 15 * time.Minute
 )
 
-// Crashes is what a pool remembers of the sessions whose leases have run out. It is immutable.
+// Crashes is a pool's record of crashed workers: those whose lease expired without a clean stop. It is
+// immutable.
 type Crashes struct {
-	Count  int         // of all that were recorded
-	Last   Incarnation // the session of the last one
-	Recent []Crash     // those that count against a name, oldest first
-	Blamed []ChainID   // each has a [Quarantine], unless that was ended since
+	Count  int         // total number of recorded crashes
+	Last   Incarnation // the session that crashed last
+	Recent []Crash     // the crashes that count against a worker's name, oldest first
+	Blamed []ChainID   // chains blamed for crashes; each has a [Quarantine], unless that has been lifted
 }
 
-// Crash is a session that has fallen silent without having stopped.
+// Crash records a worker's session whose lease expired without a clean stop.
 type Crash struct {
-	Number  int // among all of the pool, from 1
+	Number  int // sequence number among the pool's crashes, from 1
 	Session Incarnation
 	Name    string
 	At      Time
 }
 
-// Of returns how many sessions with that name, older than before, have crashed lately. c may be nil.
+// Of returns how many sessions with that worker name have crashed within [CrashMemory]. It counts only
+// sessions whose id is less than before. c may be nil.
 func (c *Crashes) Of(name string, before Incarnation, now Time) (crashes int) {
 	if c == nil {
 		return 0
@@ -47,7 +49,7 @@ func (c *Crashes) Of(name string, before Incarnation, now Time) (crashes int) {
 	return crashes
 }
 
-// ProbationAfter returns the length of a probation or a quarantine that follows so many earlier ones.
+// ProbationAfter returns the length of a probation or a quarantine, given the number of earlier ones.
 func ProbationAfter(earlier int) time.Duration {
 	return ProbationMin << min(earlier, probationDoublings)
 }
@@ -78,25 +80,27 @@ func (v *View) Blamed(p *Pool) (chains []*Chain) {
 // BlamedMax returns how many of a pool's chains may be blamed at once: one, or 1 %.
 func BlamedMax(chains int) int { return max(chains/100, 1) }
 
-// Suspicion says that the last crashes of a pool have all hit the owner of one chain. It is immutable.
+// Suspicion is the evidence that a chain crashes its workers: each of the pool's latest crashes hit the worker
+// that owned the chain. It is immutable.
 type Suspicion struct {
-	Last    int   // Crashes.Count after the last of them
-	Crashes int   // how many there were
-	Chance  int64 // that a given chain is hit by all of them, in billionths, rounded up
+	Last    int   // Crashes.Count after the latest crash of the chain's owner
+	Crashes int   // how many consecutive crashes hit the chain's owner
+	Chance  int64 // the probability that this is a coincidence, in billionths, rounded up
 }
 
-const certain = 1_000_000_000
+const chanceOne = 1_000_000_000
 
-// Current reports whether no crash has spared the chain since. s may be nil.
+// Current reports whether the suspicion still stands: the pool's latest crash hit the chain's owner. s may be
+// nil.
 func (s *Suspicion) Current(p *Pool) bool {
 	return s != nil && p != nil && p.Crashes != nil && s.Last == p.Crashes.Count
 }
 
-// After returns the suspicion after one more crash, of a worker that owned so many of the pool's chains.
-// The chance of being hit is at least 1/workers, and more if the worker had more than its share. s may
-// be nil, and p is the pool before the crash is counted.
+// After returns the suspicion after one more crash of the chain's owner. owned is the number of chains that
+// the crashed worker had; chains and workers are the pool's totals. The chance that a crash hits a given chain
+// is owned/chains, but at least 1/workers. s may be nil, and p is the pool before the crash is counted.
 func (s *Suspicion) After(p *Pool, owned, chains, workers int) *Suspicion {
-	next := Suspicion{Chance: certain}
+	next := Suspicion{Chance: chanceOne}
 	if s.Current(p) {
 		next = *s
 	}
@@ -110,7 +114,8 @@ func (s *Suspicion) After(p *Pool, owned, chains, workers int) *Suspicion {
 	return &next
 }
 
-// Convicts reports whether chance would do the same to any of so many chains in less than 1 % of cases.
+// Convicts reports whether the evidence suffices to blame the chain: there were at least two crashes, and in a
+// pool with that many chains, the probability that any chain is hit so often by coincidence is below 1 %.
 func (s *Suspicion) Convicts(chains int) bool {
-	return s.Crashes > 1 && s.Chance*int64(chains) < certain/100
+	return s.Crashes > 1 && s.Chance*int64(chains) < chanceOne/100
 }

@@ -20,7 +20,7 @@ const (
 	KindHandOver Kind = "hand-over" // the owner is asked to give the chain back
 	KindRelease  Kind = "release"   // the owner has given the chain back
 	KindExpire   Kind = "expire"    // the owner's lease has expired, or its process is known to have ended
-	KindMembers  Kind = "members"   // a copy of a chain with acks begins or ceases to count
+	KindMembers  Kind = "members"   // a copy joins or leaves the members of a database; see [Member]
 )
 
 // ReasonName says why a decision was made, for programs.
@@ -32,7 +32,7 @@ const (
 	ReasonFirstCopy     ReasonName = "first-copy"      // the chain has never had a copy
 	ReasonRefill        ReasonName = "refill"          // the second stage of an evict-first move
 	ReasonBelowFloor    ReasonName = "below-floor"     // the score is below the floor, and there is a better node
-	ReasonSwap          ReasonName = "swap"            // the first half of an exchange that levels two nodes
+	ReasonSwap          ReasonName = "swap"            // the first half of an exchange that balances two nodes
 	ReasonOutsized      ReasonName = "outsized"        // the copy alone overloads its node, and a larger one takes it
 	ReasonMakeRoom      ReasonName = "make-room"       // a copy of another chain has no other place
 	ReasonIneligible    ReasonName = "ineligible"      // the holder's node no longer satisfies the chain
@@ -54,17 +54,17 @@ const (
 	ReasonNodeRemoved   ReasonName = "node-removed"    // the operator removed the node
 	ReasonAllowDataLoss ReasonName = "allow-data-loss" // the operator gave up the last copy
 	ReasonWrongBytes    ReasonName = "wrong-bytes"     // the copy could not prove that it has the content
-	ReasonCancelled     ReasonName = "cancelled"       // an operator called the move off
+	ReasonCancelled     ReasonName = "cancelled"       // an operator cancelled the move
 
 	// A hand-over has its YieldCause as the reason, and so has the release that follows.
 	ReasonChosen       ReasonName = "chosen"        // the best candidate for a chain without an owner
-	ReasonSuccessor    ReasonName = "successor"     // the last owner has handed over to it
+	ReasonSuccessor    ReasonName = "successor"     // the previous owner handed the chain over to this one
 	ReasonGivenBack    ReasonName = "given-back"    // the owner's node stops, or its lease has ended
 	ReasonGaveUp       ReasonName = "gave-up"       // the service returned without having been asked
-	ReasonLeaseExpired ReasonName = "lease-expired" // the owner's lease
-	ReasonProcessEnded ReasonName = "process-ended" // the owner's, before its lease
+	ReasonLeaseExpired ReasonName = "lease-expired" // the owner did not renew its lease in time
+	ReasonProcessEnded ReasonName = "process-ended" // the owner's process ended before its lease expired
 
-	ReasonEntered  ReasonName = "entered"  // the copy has a position, and the primary may attach it
+	ReasonEntered  ReasonName = "entered"  // the copy became a [Member], so the primary may replicate to it
 	ReasonDetached ReasonName = "detached" // the primary no longer needs the copy
 )
 
@@ -98,7 +98,7 @@ type Decision struct {
 	ScoreTo       Score
 	Forced        Revision // the queued forced move that this decision opens, 0 = none
 	Reason        Reason
-	Relief        bool // the move is made for the run queue or memory of From (docs/internals/rules.md#s36); level 13
+	Relief        bool // the move relieves the CPU or memory of From (docs/internals/rules.md#s36); feature level 13
 	// ScoredBy names the user's score that has put From below the floor: "source NAME" or "scorer NAME". It is ""
 	// if the decision has another reason, and below level 14.
 	ScoredBy string

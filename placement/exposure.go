@@ -19,10 +19,10 @@ const (
 type Exposure struct {
 	Risk    Risk
 	Domain  Isolation // whether a zone or a rack has too many copies
-	Zone    string    // that zone, or the rack's
+	Zone    string    // the overfull zone, or the zone of the overfull rack
 	Rack    string    // "" if Domain is a zone
-	Copies  int       // copies in it
-	Allowed int       // copies that it should have at most
+	Copies  int       // the chain's copies in that zone or rack
+	Allowed int       // the most copies that the zone or rack should have
 }
 
 // Contains reports whether n is in the zone or rack that has too many copies.
@@ -33,16 +33,16 @@ func (e Exposure) Contains(n *Node) bool {
 // Domains knows the zones and racks of a cluster. It is not safe for concurrent use.
 type Domains struct {
 	nodes []*Node
-	// counts has the domains of the nodes that satisfy some requirements, by those joined with
-	// zero bytes. It is filled on demand.
+	// counts caches the numbers of zones and racks among the nodes that satisfy a list of required expressions.
+	// The key is that list, joined with zero bytes.
 	counts map[string]*domainCounts
 }
 
-// domainCounts counts named zones and racks, up to the number beyond which more make no difference.
+// domainCounts counts named zones and racks. Each count is capped where a larger one would change no result.
 type domainCounts struct {
-	zones, racks int            // of all members
-	openZones    int            // of the nodes that an even spread should use
-	openRacks    map[string]int // likewise, by zone
+	zones, racks int            // counted over all matching nodes; at most 2
+	openZones    int            // zones with a node that is eligible, not dead, and has a weight above 0
+	openRacks    map[string]int // racks with such a node, by zone
 }
 
 // Domains returns the zones and racks of v. It looks at every node.
@@ -57,25 +57,27 @@ func (v *View) Domains() *Domains {
 	return d
 }
 
-// Update makes d describe the nodes of v. It reports whether that may change the exposure of a chain
-// that d has judged, although the chain is the same and its nodes are where they were.
+// Update refreshes d from the nodes of the view. It reports whether a cached count of zones or racks has
+// changed. If so, earlier results of [Domains.ExposureOf] may be outdated even for chains that have not
+// changed.
 func (d *Domains) Update(v *View) (changed bool) {
 	d.nodes = v.Domains().nodes
 	for _, key := range sortedKeys(d.counts) {
-		was, is := d.counts[key], d.count(key)
-		d.counts[key] = is
-		changed = changed || was.zones != is.zones || was.racks != is.racks || was.openZones != is.openZones ||
-			!maps.Equal(was.openRacks, is.openRacks)
+		before, after := d.counts[key], d.count(key)
+		d.counts[key] = after
+		changed = changed || before.zones != after.zones || before.racks != after.racks || before.openZones != after.openZones ||
+			!maps.Equal(before.openRacks, after.openRacks)
 	}
 	return changed
 }
 
-// of returns the domains that a chain has chosen: those of the nodes that satisfy its requirements
-// on zone, rack and node. Other requirements may keep it out of a zone by accident, so they do not count.
-func (d *Domains) of(s *Spec) *domainCounts {
+// countsFor counts the zones and racks that a spec allows: those of the nodes that satisfy its requirements on
+// zone, rack and node. It ignores other requirements, such as disk=ssd, because those may keep a chain out of
+// a zone by accident.
+func (d *Domains) countsFor(s *Spec) *domainCounts {
 	key := ""
 	for _, expr := range s.Require {
-		if namesPlace(expr) {
+		if isLocationExpression(expr) {
 			key += expr + "\x00"
 		}
 	}
@@ -85,8 +87,8 @@ func (d *Domains) of(s *Spec) *domainCounts {
 	return d.counts[key]
 }
 
-// namesPlace reports whether an expression is about a node's zone, rack or id.
-func namesPlace(expr string) bool {
+// isLocationExpression reports whether an expression is about a node's zone, rack or id.
+func isLocationExpression(expr string) bool {
 	key, _, _ := splitExpression(expr)
 	return key == "zone" || key == "rack" || key == "node"
 }
@@ -110,7 +112,7 @@ func (d *Domains) count(key string) *domainCounts {
 		if n.unmetRequirement(&chosen) != "" {
 			continue
 		}
-		// A short absence changes nothing, because the copies stay.
+		// A suspect or sick node still counts, because copies stay in place during a short outage.
 		open := n.State != NodeDead && n.Eligibility == Eligible && n.Weight > 0
 		if n.Zone != "" {
 			out.zones = add(domain{zone: n.Zone}, out.zones, 2)
@@ -145,21 +147,21 @@ func (d *Domains) ExposureOf(v *View, c *Chain) Exposure {
 	if s.Desired < 2 {
 		return Exposure{}
 	}
-	has := d.of(s)
-	if has.zones < 2 && has.racks < 2 && s.Isolate == "" {
+	counts := d.countsFor(s)
+	if counts.zones < 2 && counts.racks < 2 && s.Isolate == "" {
 		return Exposure{}
 	}
 	var buffer [DesiredMax + 1]*Node
-	nodes := v.copyNodes(c, buffer[:0])
+	nodes := v.appendCopyNodes(c, buffer[:0])
 	if len(nodes) == 0 || len(nodes) < s.Desired && v.PullingCount(c) == len(nodes) { // nothing to lose yet
 		return Exposure{}
 	}
-	zone, rack := has.fullest(s, nodes, IsolateZone), has.fullest(s, nodes, IsolateRack)
+	zone, rack := counts.fullest(s, nodes, IsolateZone), counts.fullest(s, nodes, IsolateRack)
 	switch all := len(nodes); {
-	case zone.Copies == all && zone.Zone != "" && has.zones > 1 && zone.Allowed < s.Desired:
+	case zone.Copies == all && zone.Zone != "" && counts.zones > 1 && zone.Allowed < s.Desired:
 		zone.Risk = RiskExposed
 		return zone
-	case rack.Copies == all && rack.Rack != "" && has.racks > 1 && rack.Allowed < s.Desired:
+	case rack.Copies == all && rack.Rack != "" && counts.racks > 1 && rack.Allowed < s.Desired:
 		rack.Risk = RiskExposed
 		return rack
 	case zone.Risk != "":
@@ -170,8 +172,9 @@ func (d *Domains) ExposureOf(v *View, c *Chain) Exposure {
 	return Exposure{}
 }
 
-// copyNodes appends the nodes at which the copies of c count.
-func (v *View) copyNodes(c *Chain, nodes []*Node) []*Node {
+// appendCopyNodes appends the node of each copy of the chain that is neither lost nor dropping. A copy that is being
+// moved counts once: on the old node until the target is ready, and then on the target.
+func (v *View) appendCopyNodes(c *Chain, nodes []*Node) []*Node {
 	var from, to NodeID
 	if m := c.Rebalance(); m != nil {
 		from, to = m.From, m.To
@@ -193,9 +196,9 @@ func (v *View) copyNodes(c *Chain, nodes []*Node) []*Node {
 	return nodes
 }
 
-// fullest returns the zone or rack that exceeds its limit most. It is crowded unless dropping the
-// chain's surplus copies would be enough.
-func (has *domainCounts) fullest(s *Spec, nodes []*Node, domain Isolation) Exposure {
+// fullest returns the zone or rack that exceeds its limit of copies by the most. The result has RiskCrowded if
+// a limit would still be exceeded after the chain's surplus copies were dropped.
+func (counts *domainCounts) fullest(s *Spec, nodes []*Node, domain Isolation) Exposure {
 	var worst Exposure
 	excess := 0
 	for i, n := range nodes {
@@ -216,7 +219,7 @@ func (has *domainCounts) fullest(s *Spec, nodes []*Node, domain Isolation) Expos
 		if !first {
 			continue
 		}
-		e.Allowed = has.allowed(s, e, inZone, e.Copies == len(nodes))
+		e.Allowed = counts.copiesAllowed(s, e, inZone, e.Copies == len(nodes))
 		excess += max(e.Copies-e.Allowed, 0)
 		if i == 0 || e.Copies-e.Allowed > worst.Copies-worst.Allowed {
 			worst = e
@@ -228,12 +231,13 @@ func (has *domainCounts) fullest(s *Spec, nodes []*Node, domain Isolation) Expos
 	return worst
 }
 
-// allowed returns how many copies the domain of e should have at most. inZone is the number of copies
-// in its zone. If the domain has all copies, any other one would be better, even if it is not open.
-func (has *domainCounts) allowed(s *Spec, e Exposure, inZone int, all bool) int {
-	least := 1
+// copiesAllowed returns the most copies that the zone or rack in e should have. inZone is the number of copies
+// in e.Zone. all says that the zone or rack has every copy; the limit then assumes at least two domains, even
+// if the second one takes no copies now.
+func (counts *domainCounts) copiesAllowed(s *Spec, e Exposure, inZone int, all bool) int {
+	domainsMin := 1
 	if all {
-		least = 2
+		domainsMin = 2
 	}
 	even := func(copies, domains int) int { return (copies + domains - 1) / domains }
 	switch zone := e.Domain == IsolateZone; {
@@ -241,14 +245,14 @@ func (has *domainCounts) allowed(s *Spec, e Exposure, inZone int, all bool) int 
 		return cmp.Or(s.MaxPerZone, 1)
 	case s.Isolate == e.Domain:
 		return 1
-	case zone && (e.Zone == "" || has.zones < 2), !zone && (e.Rack == "" || has.racks < 2):
+	case zone && (e.Zone == "" || counts.zones < 2), !zone && (e.Rack == "" || counts.racks < 2):
 		return s.Desired
 	case zone && s.MaxPerZone > 0:
 		return s.MaxPerZone
 	case s.Spread == SpreadNone:
 		return s.Desired
 	case zone:
-		return even(s.Desired, max(has.openZones, least))
+		return even(s.Desired, max(counts.openZones, domainsMin))
 	}
-	return even(inZone, max(has.openRacks[e.Zone], least))
+	return even(inZone, max(counts.openRacks[e.Zone], domainsMin))
 }

@@ -83,9 +83,9 @@ func (n *Node) Matches(expr string) bool {
 	case absent:
 		return !ok
 	case equal:
-		return ok && got.is(want)
+		return ok && got.hasValue(want)
 	case unequal:
-		return !ok || !got.is(want)
+		return !ok || !got.hasValue(want)
 	case below, above, atMost, atLeast: // handled below
 	}
 	limit, isLimit := parseNumber(want)
@@ -105,8 +105,8 @@ func (n *Node) Matches(expr string) bool {
 	}
 }
 
-// is reports whether the capability has that value.
-func (c *Capability) is(value string) bool {
+// hasValue reports whether the capability has that value.
+func (c *Capability) hasValue(value string) bool {
 	if !c.IsNumber {
 		return c.Text == value
 	}
@@ -126,7 +126,7 @@ func (n *Node) lookup(key string) (Capability, bool) {
 		return Capability{Text: text}, true
 	}
 	c, ok := n.Capabilities.Get(key)
-	if !ok && key == "rack" && n.Rack != "" { // a label of that name is older, and keeps its meaning
+	if !ok && key == "rack" && n.Rack != "" { // a label "rack" wins, because labels predate Node.Rack
 		return Capability{Text: n.Rack}, true
 	}
 	return c, ok

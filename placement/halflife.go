@@ -10,7 +10,7 @@ import (
 // [NoAverage]. Zero means 40 minutes in the state, and "as before" in a change of the configuration.
 type HalfLife time.Duration
 
-// NoAverage lets copies follow the same loads as hand-overs.
+// NoAverage turns averaging off: copies are placed by the latest committed loads, as owners are.
 const NoAverage HalfLife = -1
 
 const halfLifeDefault = HalfLife(40 * time.Minute)

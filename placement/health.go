@@ -27,9 +27,8 @@ func (v *View) HealthOf(c *Chain) Health {
 	return health
 }
 
-// CopyHealth is like [View.HealthOf], but does not look at other nodes: an unplaceable
-// chain is reported as under. A chain of a pool lacks no copy; as for any owned chain, a vacancy is no
-// matter of health.
+// CopyHealth is like [View.HealthOf], but does not look at other nodes: an unplaceable chain is reported as
+// [HealthUnder]. Health concerns only copies, not owners, so a chain of a pool is always healthy.
 func (v *View) CopyHealth(c *Chain) Health {
 	live := v.LiveCount(c)
 	switch {
@@ -51,23 +50,23 @@ func (v *View) CopyHealth(c *Chain) Health {
 // least desired nodes are eligible. (With fewer eligible nodes the chain is merely under.)
 // It looks at every node.
 func (v *View) Hopeless(c *Chain) bool {
-	able, found := 0, false
+	eligible, found := 0, false
 	v.Nodes.Ascend("", func(id NodeID, n *Node) bool {
 		if n.State == NodeAlive && n.Eligibility == Eligible && !n.Absent() {
-			able++
+			eligible++
 		}
 		code := v.repairBlocker(c, id, n).code
 		found = code == Accepted || code == Cooling
 		return !found
 	})
-	return !found && able >= c.Spec.Desired
+	return !found && eligible >= c.Spec.Desired
 }
 
 // repairBlocker returns why node may not get a copy that c lacks.
 func (v *View) repairBlocker(c *Chain, node NodeID, n *Node) blocker {
 	b := v.blocker(c, node, n)
-	if b.code == Accepted || b.code == Cooling || b.code == OverCapacity { // these may pass
-		return cmp.Or(v.isolation(c, "", n), b)
+	if b.code == Accepted || b.code == Cooling || b.code == OverCapacity { // isolation wins over temporary obstacles
+		return cmp.Or(v.isolationBlocker(c, "", n), b)
 	}
 	return b
 }

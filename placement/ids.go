@@ -56,8 +56,8 @@ type MoveID uint64
 // announces itself (docs/internals/rules.md#s2).
 type Incarnation uint64
 
-// Time is cluster time: nanoseconds since the cluster was founded, advanced only by the
-// leader (docs/internals/rules.md#s13). It starts above zero, so that zero can mean [Never].
+// Time is cluster time: nanoseconds since the cluster was bootstrapped, advanced only by the leader
+// (docs/internals/rules.md#s13). It starts above zero, so that zero can mean [Never].
 type Time int64
 
 // Never is the time of something that has not happened, or will not.
@@ -74,7 +74,7 @@ func (t Time) Add(d time.Duration) Time {
 // Sub returns the duration from u to t.
 func (t Time) Sub(u Time) time.Duration { return time.Duration(t - u) }
 
-// Seconds returns t in seconds since the cluster was founded.
+// Seconds returns t in seconds since the cluster was bootstrapped.
 func (t Time) Seconds() float64 { return time.Duration(t).Seconds() }
 
 // Score says how good a node is for a chain, from 0 to 1,000,000 (1.0). Scores are

@@ -15,13 +15,13 @@ const (
 // if their names do not. Nodes of one zone that name no rack may be in the same one.
 func (n *Node) SharesRack(other *Node) bool { return n.Zone == other.Zone && n.Rack == other.Rack }
 
-// sameDomain reports whether two nodes are in the same one of the failure domains that s isolates.
+// sameDomain reports whether two nodes share a rack, if the spec isolates racks, or otherwise a zone.
 func (s *Spec) sameDomain(a, b *Node) bool {
 	return a.Zone == b.Zone && (s.Isolate != IsolateRack || a.Rack == b.Rack)
 }
 
-// perDomain returns how many copies one of the failure domains that s isolates may have.
-func (s *Spec) perDomain() int {
+// copiesPerDomain returns how many copies the spec's isolation allows in one rack or zone.
+func (s *Spec) copiesPerDomain() int {
 	if s.Isolate == IsolateRack {
 		return 1
 	}
@@ -38,10 +38,10 @@ func (c *Chain) Stays(h *Holder) bool {
 	return m == nil || m.Mode == EvictFirst || m.From != h.Node // an evicted copy is dropping or gone
 }
 
-// MayIsolate checks whether a new copy of c on the node to keeps the chain's isolation, once the
-// copy on from ("" = none) is gone.
+// MayIsolate checks whether the chain's [Isolation] allows a new copy on the target node. from is the node
+// whose copy the new one replaces, or "" if it replaces none.
 func (v *View) MayIsolate(c *Chain, from, to NodeID) Verdict {
-	if b := v.isolation(c, from, v.Node(to)); b.code != Accepted {
+	if b := v.isolationBlocker(c, from, v.Node(to)); b.code != Accepted {
 		return Refuse(b.code, "node %s %s", to, b)
 	}
 	return Verdict{}
@@ -49,16 +49,16 @@ func (v *View) MayIsolate(c *Chain, from, to NodeID) Verdict {
 
 // Isolated reports whether [View.MayIsolate] accepts. It does not allocate.
 func (v *View) Isolated(c *Chain, from NodeID, to *Node) bool {
-	return v.isolation(c, from, to).code == Accepted
+	return v.isolationBlocker(c, from, to).code == Accepted
 }
 
-// isolation returns why the isolation of c forbids a copy on n, which may be nil. Nodes without a
+// isolationBlocker returns why the isolation of c forbids a copy on n, which may be nil. Nodes without a
 // zone count as one zone, since nothing says that they fail separately.
-func (v *View) isolation(c *Chain, from NodeID, n *Node) blocker {
+func (v *View) isolationBlocker(c *Chain, from NodeID, n *Node) blocker {
 	if c.Spec.Isolate == "" || n == nil {
 		return blocker{}
 	}
-	byRack, left := c.Spec.Isolate == IsolateRack, c.Spec.perDomain()
+	byRack, left := c.Spec.Isolate == IsolateRack, c.Spec.copiesPerDomain()
 	for i := range c.Holders {
 		h := &c.Holders[i]
 		if h.Node == from || h.Node == n.ID || !c.Stays(h) {

@@ -7,7 +7,7 @@ import "math"
 // an owner, Value is what the owner causes, and the other copies count a tenth.
 type Load struct {
 	Value int64
-	Owner NodeID // the owner for which the load is in the totals of nodes
+	Owner NodeID // the node whose entry in Loads.Nodes includes the owner's load
 }
 
 // LoadMax is the largest measured load, in thousandths.
@@ -42,11 +42,11 @@ func (t LoadTotal) Neg() LoadTotal { return LoadTotal{-t.Load, -t.Weight} }
 // Loads are the measured loads of a state. The zero value has none.
 type Loads struct {
 	Chains Table[ChainID, Load]     // nil = no chain with copies is measured
-	Nodes  Table[NodeID, LoadTotal] // of the measured copies
-	Total  LoadTotal                // of the chains, not their copies
-	// Unit is the load that counts like a declared weight of 1. It follows the mean load per
-	// weight of the measured chains, but only in steps of a quarter: when it changes, the
-	// weight of every measured chain does.
+	Nodes  Table[NodeID, LoadTotal] // totals of the measured copies on each node
+	Total  LoadTotal                // total of the measured chains, each counted once
+	// Unit is the measured load that equals a declared weight of 1. It tracks the mean load per weight of the
+	// measured chains, but only in steps of a quarter, because each change of Unit changes the weight of every
+	// measured chain.
 	Unit int64
 	// Pooled has the measured chains of pools, which count in none of the above. nil = none.
 	Pooled Table[ChainID, Load]
@@ -80,8 +80,8 @@ func (v *View) WeightOn(c *Chain, node NodeID) int64 {
 	return c.Spec.Weight
 }
 
-// OwnerWeight returns what becoming the owner of a chain with that load adds to the weight of
-// a node that has a copy, in millionths.
+// OwnerWeight returns how much weight a holder gains, in millionths, when it becomes the owner of a chain with
+// that load.
 func (l *Loads) OwnerWeight(load Load) int64 {
 	return l.WeightOf(load.Value) - l.WeightOf(load.Value/10)
 }

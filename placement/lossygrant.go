@@ -8,19 +8,23 @@ import (
 	"github.com/holdfast-cluster/holdfast/internal/feature"
 )
 
-// KeptDataLevel is the feature level from which the data of a chain with acks is kept after a deletion or
+// KeptDataLevel is the feature level from which the data of a database is kept after a deletion or
 // an operator's grant, and found again after a recovery (docs/internals/rules.md#r9).
 const KeptDataLevel = feature.KeptData
 
 // DataIDMax is the length of the longest [Replication].ID, in bytes.
 const DataIDMax = 64
 
-// asidePrefix begins the ID of data that was set aside. A lineage is hexadecimal, so none begins like this.
+// asidePrefix starts the ID of data that was set aside as a kept version. Other IDs start with a hexadecimal
+// lineage, so the two kinds cannot collide.
 const asidePrefix = "aside"
 
-// ParseDataID returns the parts of a [Replication].ID. The revision of the chain's creation serves as the
-// epoch of a copy without a holder: it is above the tombstones of earlier chains, and not above the
-// chain's own. An ID of another form has no prefix, and epoch 1.
+// ParseDataID splits a [Replication].ID into its prefix and the revision at which the chain was created. For
+// an ID of another form, it returns "" and 1.
+//
+// The revision serves as the epoch of a copy that has no holder. It is higher than the tombstones of earlier
+// chains with the same id, but not higher than this chain's tombstone, so only this chain's deletion covers
+// the copy.
 func ParseDataID(id string) (prefix string, created Epoch) {
 	i := strings.LastIndexByte(id, '-')
 	revision, err := strconv.ParseUint(id[i+1:], 10, 63)
@@ -33,33 +37,35 @@ func ParseDataID(id string) (prefix string, created Epoch) {
 // IsAsideID reports whether id is the result of [LossyGrant.AsideID].
 func IsAsideID(id string) bool { return strings.HasPrefix(id, asidePrefix+"-") }
 
-// LossyGrant is an operator's grant without proof, or the leader's between seals that contradict each other.
-// Other copies may have writes that its primary lacks (docs/internals/rules.md#r10). It is immutable.
+// LossyGrant records that a database got a primary which may lack writes that other copies have
+// (docs/internals/rules.md#r10). Either an operator forced the choice, or the leader had to choose between
+// seals that contradict each other. It is immutable.
 type LossyGrant struct {
 	Token Token
-	From  *Position // of its primary; nil = none
-	// Unchecked are the members that may still have such writes, sorted.
+	From  *Position // the position at which the chosen primary started; nil = it had none
+	// Unchecked lists the members that may still have writes which the chosen primary lacks, sorted.
 	Unchecked []NodeID
 }
 
-// AsideID returns the ID under which all nodes set aside what the grant leaves behind.
+// AsideID returns the ID under which nodes keep the data that this grant would otherwise overwrite.
 func (g *LossyGrant) AsideID() string { return fmt.Sprintf("%s-%d", asidePrefix, g.Token) }
 
-// Follows reports whether the grant may be later than all data of a copy that is not empty. The copy is
-// at p, or has no position.
+// Follows reports whether a copy at position p may hold data that all predates the grant. That is so if the
+// position is unknown (nil), or if the copy is not empty and has an older token than the grant.
 func (g *LossyGrant) Follows(p *Position) bool {
 	return p == nil || (*p != Position{} && p.Token < g.Token)
 }
 
-// MayLack reports whether the primary of the grant may lack writes of a copy at p. A lower token proves
-// nothing, because an earlier grant may have given up that branch.
+// MayLack reports whether the chosen primary may lack writes that a copy at position p has. A copy with a
+// lower token than From may have such writes too, because an earlier lossy grant may have abandoned them.
 func (g *LossyGrant) MayLack(p *Position) bool {
 	contained := p != nil && g.From != nil && p.Token == g.From.Token && p.Offset <= g.From.Offset
 	return g.Follows(p) && !contained
 }
 
-// reachedBy reports whether a copy at p has all that the primary of the grant began with. No number of seals
-// proves that, because only that primary may have had it. g may be nil.
+// reachedBy reports whether a copy at position p has all the data that the chosen primary started with.
+// Counting seals cannot prove this, because that primary may have been the only copy with the data. g may be
+// nil.
 func (g *LossyGrant) reachedBy(p Position) bool {
 	if g == nil || p.Token >= g.Token {
 		return true

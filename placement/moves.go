@@ -6,17 +6,23 @@ import (
 	"github.com/holdfast-cluster/holdfast/internal/feature"
 )
 
-// The rules for decisions. The state machine refuses a decision that breaks one; the
-// scheduler checks them before it decides.
+// This file has the rules for decisions about copies. Each rule is checked twice. The scheduler checks it
+// while it plans, against a view that may be outdated by the time the decision commits. The state machine
+// checks it again when it applies the decision, and refuses a decision that breaks the rule.
 
 // HasRoom reports whether c may get one more copy, given the numbers of live and pulling
 // copies. A chain may have one more than desired (docs/internals/rules.md#s7).
 func (c *Chain) HasRoom(live, pulling int) bool { return live+pulling <= c.Spec.Desired }
 
-// HasSource reports whether a new copy can be made: from a live copy, from a client that is
-// about to write content, or, for a chain's first copy, from nothing (docs/internals/rules.md#s1). A copy
-// of a chain with acks always begins empty, and its primary need not be a holder
-// (docs/internals/rules.md#r1).
+// HasSource reports whether a new copy has somewhere to get its data, given the number of live copies. The
+// data comes from a live copy, or from a client that is about to upload content. A chain's first copy starts
+// empty (docs/internals/rules.md#s1).
+//
+// Later copies must not start empty. If the only copy is on node A, and A is down, an empty copy on node B
+// would make the chain look healthy, and A's data could then be dropped as surplus.
+//
+// A database always has a source: its new copies start empty and are filled by the primary, which need not be
+// a holder (docs/internals/rules.md#r1).
 func (c *Chain) HasSource(live int) bool {
 	return live > 0 || c.AwaitsContent || !c.EverReady && len(c.Holders) == 0 || c.Spec.Acks != nil
 }
@@ -25,12 +31,12 @@ func (c *Chain) HasSource(live int) bool {
 // yet.
 func (m *Move) AwaitsTarget() bool { return m.Mode == EvictFirst && m.ToEpoch == 0 }
 
-// MayCallOff reports whether m can still be called off. A place-first move whose victim is
-// dropping is complete, except for the victim's report.
+// MayCallOff reports whether the move can still be cancelled ("called off"). It is too late once the victim of
+// a place-first move is dropping, because only the victim's report is then outstanding.
 func (m *Move) MayCallOff() bool { return m.Phase != MoveDropping || m.Mode != PlaceFirst }
 
-// Losing returns the node that loses its copy if m ends in that way, or "". A move that is
-// called off takes away a copy that is not complete.
+// Losing returns the node that loses its copy if a decision of the given kind ends the move, or "". Completing
+// a move removes the victim's copy. Cancelling it removes the target's copy, if that is still being pulled.
 func (c *Chain) Losing(m *Move, end Kind) NodeID {
 	if end == KindComplete {
 		return m.From
@@ -52,7 +58,12 @@ func (v *View) RepairPaused(c *Chain, live int) bool {
 	return v.RepairPause != nil && c.EverReady && live != 1
 }
 
-// Guarded refuses while a restore waits for inventories (docs/internals/rules.md#s5).
+// Guarded returns a refusal while the restore guard is active: a snapshot has been restored, and some nodes
+// have not yet listed their copies (docs/internals/rules.md#s5).
+//
+// Until they have, the state may be wrong about where the data is. Suppose that the snapshot has a chain's
+// only copy on node A, but the copy has since moved to node B. B's copy then looks like surplus, and dropping
+// it would lose the chain.
 func (v *View) Guarded() Verdict {
 	if v.RestoreGuard == nil {
 		return Verdict{}
@@ -67,11 +78,11 @@ func (v *View) MayAssign(c *Chain, d *Decision) Verdict {
 	if d.Move != 0 && (refill == nil || !refill.AwaitsTarget()) {
 		return Refuse(NoMove, "chain %s has no move %d that waits for a target", c.ID, d.Move)
 	}
-	cause, recorded := CauseRepair, refill != nil && refill.To == d.To
-	if recorded {
+	cause, isOriginalTarget := CauseRepair, refill != nil && refill.To == d.To
+	if isOriginalTarget {
 		cause = refill.Cause
 	}
-	if verdict := v.mayOpen(c, cause, refill != nil); !verdict.OK() {
+	if verdict := v.mayAddCopy(c, cause, refill != nil); !verdict.OK() {
 		return verdict
 	}
 	if verdict := v.mayCopyFrom(c, d.Source); !verdict.OK() {
@@ -83,8 +94,8 @@ func (v *View) MayAssign(c *Chain, d *Decision) Verdict {
 	if verdict := v.EligibleTarget(c, d.To); !verdict.OK() {
 		return verdict
 	}
-	if verdict := v.MayIsolate(c, "", d.To); !verdict.OK() || recorded {
-		return verdict // the recorded target is already in the budgets
+	if verdict := v.MayIsolate(c, "", d.To); !verdict.OK() || isOriginalTarget {
+		return verdict // a refill's original target was counted in the budgets when the move opened
 	}
 	return v.RepairBudget(c, d.To)
 }
@@ -98,14 +109,16 @@ func (v *View) ReadyAtOnce(c *Chain, node NodeID) bool {
 	return v.Node(node).EmptyReady()
 }
 
-// Occupied reports whether n gets no copy of c, because it has other data under that id. The built-in store can
-// keep both, so it waits only while the chain may yet adopt that data (docs/internals/rules.md#s38).
+// Occupied reports whether the node may get no copy of the chain because it has foreign data under the same id
+// (see [Chain].Foreign). The built-in store can keep that data beside a new copy, so such a node is occupied
+// only until the chain has had a ready copy. Until then, the chain may still adopt the data
+// (docs/internals/rules.md#s38).
 func (v *View) Occupied(c *Chain, n *Node) bool {
 	if slices.Contains(c.LastResort, n.ID) && v.LiveCount(c) > 0 {
 		return false // only the scheduler knows whether another node is suitable
 	}
-	both := v.FeatureLevel >= feature.Steady && c.EverReady && n.EmptyReady()
-	return slices.Contains(c.Foreign, n.ID) && !both
+	canKeepBoth := v.FeatureLevel >= feature.Steady && c.EverReady && n.EmptyReady()
+	return slices.Contains(c.Foreign, n.ID) && !canKeepBoth
 }
 
 // EmptyReady reports whether n needs no task for a copy without content. n may be nil.
@@ -121,14 +134,15 @@ func (n *Node) EmptyReady() bool {
 // their chain has no content. n may be nil.
 func (n *Node) HasRunner() bool { return n != nil && !n.EmptyReady() && !n.HasAdapter() }
 
-// lacksContent reports whether the built-in store's copies of c are empty, whatever data runners have
-// (docs/internals/rules.md#s2).
+// lacksContent reports whether the chain has no uploaded content. Its copies in the built-in store are then
+// empty, even if its copies in runners have data (docs/internals/rules.md#s2). Below KeptDataLevel, it returns
+// false.
 func (v *View) lacksContent(c *Chain) bool {
 	return c.Content == nil && v.FeatureLevel >= KeptDataLevel
 }
 
-// hasRunnersBytes reports whether a runner has said that its copy of c is not empty.
-func (v *View) hasRunnersBytes(c *Chain) bool {
+// hasDataInRunner reports whether a runner has said that its copy of c is not empty.
+func (v *View) hasDataInRunner(c *Chain) bool {
 	for i := range c.Holders {
 		if h := &c.Holders[i]; h.SizeBytes > 0 && h.Phase == Ready && v.Node(h.Node).HasRunner() {
 			return true
@@ -137,17 +151,17 @@ func (v *View) hasRunnersBytes(c *Chain) bool {
 	return false
 }
 
-// Small copies are limited by bytes and by node, not by the budgets of moves.
+// New copies of small contents are exempt from the move budgets. These limits for each node apply instead.
 const (
-	smallCopy     = 1 << 20  // maximum size in bytes
-	smallBytesMax = 64 << 20 // maximum bytes being copied to one node
-	smallCountMax = 256      // maximum copies being copied to one node
+	smallCopyBytesMax = 1 << 20  // maximum size in bytes
+	smallBytesMax     = 64 << 20 // maximum bytes being copied to one node
+	smallCountMax     = 256      // maximum copies being copied to one node
 )
 
-// IsSmall reports whether a copy of c is small.
+// IsSmall reports whether the chain has content, and that content is at most 1 MiB.
 func (v *View) IsSmall(c *Chain) bool {
 	return v.FeatureLevel >= feature.SmallCopies &&
-		c.Content != nil && c.Content.SHA256 != "" && c.Content.Size <= smallCopy
+		c.Content != nil && c.Content.SHA256 != "" && c.Content.Size <= smallCopyBytesMax
 }
 
 // TakesSmall reports whether node may get another small copy.
@@ -156,17 +170,19 @@ func (v *View) TakesSmall(node NodeID) bool {
 	return u.Pulling < smallCountMax && u.ReservedBytes < smallBytesMax
 }
 
-// OutsideBudgets reports whether another copy of c on node does not count against the budgets of moves:
-// it is small, or an upload cannot begin without it. Otherwise many uploads could each get one holder,
-// and none enough (docs/internals/rules.md#s3).
+// OutsideBudgets reports whether a new copy of the chain on the node is exempt from the move budgets, because
+// the copy is small or an upload cannot begin without it (docs/internals/rules.md#s3).
+//
+// An upload needs write_copies holders at once. Without the exemption, many concurrent uploads could use up
+// the budgets with one holder each, and none of them could begin.
 func (v *View) OutsideBudgets(c *Chain, node NodeID) bool {
 	return v.IsSmall(c) && v.TakesSmall(node) ||
 		v.FeatureLevel >= QuotaLevel && c.AwaitsContent && c.Content != nil &&
 			v.LiveCount(c) == 0 && v.PullingCount(c) < v.Config.WriteCopiesFor(c.Spec)
 }
 
-// RepairBudget checks whether another copy of c on node fits the budgets. Those that are ready at once
-// do not need any.
+// RepairBudget checks whether a repair of the chain onto the node fits the move budgets. A copy that is
+// [View.ReadyAtOnce] or [View.OutsideBudgets] always fits.
 func (v *View) RepairBudget(c *Chain, node NodeID) Verdict {
 	if v.ReadyAtOnce(c, node) || v.OutsideBudgets(c, node) {
 		return Verdict{}
@@ -180,10 +196,10 @@ func (v *View) Supplied(c *Chain) bool {
 	return v.FeatureLevel >= feature.Steady && c.AwaitsContent && c.Content != nil && v.LiveCount(c) == 0
 }
 
-// mayOpen checks what applies to every new copy: restore guard, freeze, repair pause and
-// quarantine. A freeze lets open moves finish, so it does not stop a refill
-// (docs/internals/rules.md#s12).
-func (v *View) mayOpen(c *Chain, cause Cause, refill bool) Verdict {
+// mayAddCopy checks what can forbid any new copy: the restore guard, a freeze, a repair pause and quarantine.
+// refill says that the copy is the second half of an evict-first move. A freeze lets open moves finish, so it
+// does not stop a refill (docs/internals/rules.md#s12).
+func (v *View) mayAddCopy(c *Chain, cause Cause, refill bool) Verdict {
 	if verdict := v.Guarded(); !verdict.OK() {
 		return verdict
 	}
@@ -214,7 +230,7 @@ func (v *View) mayCopyFrom(c *Chain, source NodeID) Verdict {
 
 // MayMove checks a decision to open a move with a victim (docs/internals/rules.md#s7).
 func (v *View) MayMove(c *Chain, d *Decision) Verdict {
-	if verdict := v.mayOpen(c, d.Cause, false); !verdict.OK() {
+	if verdict := v.mayAddCopy(c, d.Cause, false); !verdict.OK() {
 		return verdict
 	}
 	victim := c.Holder(d.From)
@@ -236,7 +252,7 @@ func (v *View) MayMove(c *Chain, d *Decision) Verdict {
 			return verdict
 		}
 	}
-	if verdict := v.mayMoveFor(c, d); !verdict.OK() {
+	if verdict := v.mayMoveForCause(c, d); !verdict.OK() {
 		return verdict
 	}
 	if verdict := v.EligibleTarget(c, d.To); !verdict.OK() {
@@ -257,19 +273,19 @@ func (v *View) MayMove(c *Chain, d *Decision) Verdict {
 	return Verdict{}
 }
 
-// mayMoveFor checks the conditions that depend on a move's cause.
-func (v *View) mayMoveFor(c *Chain, d *Decision) Verdict {
+// mayMoveForCause checks the conditions that depend on a move's cause.
+func (v *View) mayMoveForCause(c *Chain, d *Decision) Verdict {
 	switch d.Cause {
 	case CauseBalance:
 		return v.mayBalance(c, d)
 	case CauseConstraint:
-		if verdict := v.mayConstrain(c); !verdict.OK() {
+		if verdict := v.checkConstraintCooldown(c); !verdict.OK() {
 			return verdict
 		}
 		// The objections of a custom scorer are not in the state, so they cannot be
 		// checked.
-		_, may := v.EligibleHolder(c, d.From)
-		if may && v.FeatureLevel >= feature.MoveChecks && d.Reason.Name != ReasonScorerObjects {
+		_, eligible := v.EligibleHolder(c, d.From)
+		if eligible && v.FeatureLevel >= feature.MoveChecks && d.Reason.Name != ReasonScorerObjects {
 			return Refuse(StaleDecision, "node %s satisfies what chain %s requires", d.From, c.ID)
 		}
 	case CauseDrain:
@@ -277,10 +293,10 @@ func (v *View) mayMoveFor(c *Chain, d *Decision) Verdict {
 			return Refuse(StaleDecision, "node %s is not draining", d.From)
 		}
 	case CauseForced:
-		answers := func(f Forced) bool {
+		matchesDecision := func(f Forced) bool {
 			return f.ID == d.Forced && f.Chain == d.Chain && (f.From == "" || f.From == d.From) && (f.To == "" || f.To == d.To)
 		}
-		if !slices.ContainsFunc(v.Forced, answers) {
+		if !slices.ContainsFunc(v.Forced, matchesDecision) {
 			return Refuse(StaleDecision, "no such forced move of chain %s is queued", c.ID)
 		}
 	default:
@@ -289,9 +305,9 @@ func (v *View) mayMoveFor(c *Chain, d *Decision) Verdict {
 	return Verdict{}
 }
 
-// BalanceBlocker returns why balance may not move c at any time, given its live and missing
-// copies: PinnedChain, MoveOpen or BelowMinReady. It returns Accepted if nothing prevents a
-// move.
+// BalanceBlocker returns why the rebalancer may not move the chain, whatever its cooldown: PinnedChain,
+// MoveOpen or BelowMinReady. live and missing are numbers of copies. It returns Accepted if none of the three
+// applies.
 func (c *Chain) BalanceBlocker(live, missing int) Code {
 	switch {
 	case c.Spec.Policy == PolicyPinned:
@@ -306,12 +322,12 @@ func (c *Chain) BalanceBlocker(live, missing int) Code {
 
 // mayBalance checks the conditions of a balance move (docs/internals/rules.md#s9).
 func (v *View) mayBalance(c *Chain, d *Decision) Verdict {
-	blocker, rests := c.BalanceBlocker(v.LiveCount(c), v.Missing(c)), v.mayDisturb(c)
+	blocker, cooldown := c.BalanceBlocker(v.LiveCount(c), v.Missing(c)), v.checkPinAndCooldown(c)
 	switch {
 	case v.Node(d.From).Absent():
 		return Refuse(StaleDecision, "node %s is in maintenance", d.From)
-	case !rests.OK():
-		return rests
+	case !cooldown.OK():
+		return cooldown
 	case blocker == MoveOpen:
 		return Refuse(blocker, "chain %s has an open move", c.ID)
 	case blocker == BelowMinReady:
@@ -320,8 +336,12 @@ func (v *View) mayBalance(c *Chain, d *Decision) Verdict {
 	return v.MayReturn(c, d.From, d.To)
 }
 
-// mayDisturb refuses a balance move of a chain that is pinned, or in its cooldown.
-func (v *View) mayDisturb(c *Chain) Verdict {
+// checkPinAndCooldown refuses a balance move of a chain that is pinned, or in its cooldown.
+//
+// This check makes cooldowns survive a failover. Its inputs, LastRebalance and the cluster time, are both
+// replicated. If leader A moves a chain and dies, its successor B computes the same end of the cooldown, and
+// every node's state machine would refuse an earlier balance move.
+func (v *View) checkPinAndCooldown(c *Chain) Verdict {
 	switch until := v.CoolingUntil(c); {
 	case c.Spec.Policy == PolicyPinned:
 		return Refuse(PinnedChain, "chain %s is pinned", c.ID)
@@ -333,8 +353,8 @@ func (v *View) mayDisturb(c *Chain) Verdict {
 	return Verdict{}
 }
 
-// mayConstrain refuses a constraint move that follows the last one too soon.
-func (v *View) mayConstrain(c *Chain) Verdict {
+// checkConstraintCooldown refuses a constraint move that follows the last one too soon.
+func (v *View) checkConstraintCooldown(c *Chain) Verdict {
 	if v.Now < v.ConstraintCoolingUntil(c) {
 		return Refuse(Cooling, "chain %s had a constraint move a while ago", c.ID)
 	}
@@ -363,15 +383,15 @@ func (v *View) MayDropSurplus(c *Chain, node NodeID) Verdict {
 	case len(c.Moves) > 0:
 		return Refuse(MoveOpen, "chain %s has an open move", c.ID)
 	}
-	if left := v.liveWithout(c, node); left < c.Spec.Desired {
+	if left := v.liveCountWithout(c, node); left < c.Spec.Desired {
 		return Refuse(BelowMinReady, "chain %s would be left with %d live copies of %d", c.ID, left, c.Spec.Desired)
 	}
 	return v.MayDrop(c, node, PlaceFirst)
 }
 
-// liveWithout returns the number of live copies of c on other nodes. Nodes in maintenance do
+// liveCountWithout returns the number of live copies of c on other nodes. Nodes in maintenance do
 // not count, because they may stop at any moment.
-func (v *View) liveWithout(c *Chain, node NodeID) int {
+func (v *View) liveCountWithout(c *Chain, node NodeID) int {
 	live := 0
 	for i := range c.Holders {
 		h := &c.Holders[i]
@@ -382,8 +402,8 @@ func (v *View) liveWithout(c *Chain, node NodeID) int {
 	return live
 }
 
-// Overdue reports whether m must be cancelled because its target has made no progress. A
-// target in maintenance has time until it is back.
+// Overdue reports whether the move must be cancelled because its target has made no progress by the deadline.
+// A move is never overdue while its target is in maintenance.
 func (v *View) Overdue(m *Move) bool {
 	return m.Deadline != Never && v.Now >= m.Deadline && !v.Node(m.To).Absent()
 }

@@ -59,15 +59,15 @@ type Node struct {
 	Unreachable       Time // since when it has not been alive, or its maintenance ended without it; a change of leader does not reset it (docs/internals/rules.md#s13)
 	Eligibility       Eligibility
 	DrainDeadline     Time
-	Drain             Drain    // of a node that is draining, drained or drain-failed; level 3
+	Drain             Drain    // set while the node is draining, drained or drain-failed; since feature level 3
 	Absence           *Absence // its maintenance, nil = none; immutable
 	OperatorChangedAt Time     // when an operator last changed Eligibility or Weight
 	Falls             []Time   // recent failures and restarts, oldest first; immutable
 	// FailedPulls are the chains whose pulls to this node have failed since its last
 	// successful one. The slice is immutable.
 	FailedPulls []ChainID
-	// Listed is the lowest revision of inventories that count for unlisted copies. Older
-	// ones may lack new copies or contain dropped ones.
+	// Listed is the lowest revision that an inventory must have to be trusted about copies for which the state has
+	// no holder. An older inventory may lack new copies, or contain dropped ones.
 	Listed Revision
 	// Surveyed is the revision at which the node began its last complete inventory. It is kept only
 	// for the built-in store, from feature level 6 on.
@@ -77,27 +77,27 @@ type Node struct {
 	Addresses     Addresses
 	Capabilities  Capabilities // as announced by the node
 	CapacityBytes int64        // bytes available for content; 0 = unknown, unlimited
-	Weight        Score        // 0 to 1: a factor of its scores, compared with the largest weight; it is no share
+	Weight        Score        // 0 to 1; scales the node's scores, relative to the largest node weight
 	NoSpace       bool         // its disk reserve is reached, so it gets no copies
 	Version       string
 	FeatureLevel  int // highest feature level that its build supports (docs/internals/rules.md#s19)
 
-	// These are known from feature level 7 on.
+	// The following fields are set from feature level 7 on.
 	Rack         string    // a failure domain inside the zone; "" = unknown
-	Resources    Resources // capacities of named resources; it has none of the others
+	Resources    Resources // capacities of named resources; an unlisted resource has capacity 0
 	LoadCapacity Amount    // how much load it can take, relative to other nodes; 0 = unknown
 
-	// These are known from feature level 8 on.
+	// The following fields are set from feature level 8 on.
 	Conditions []Condition // sorted by kind; immutable
 	NonVoter   bool        // it must never vote
 
-	// These are known from feature level 13 on.
+	// The following fields are set from feature level 13 on.
 	PullRate    int64 // bytes per second of its last large copies; 0 = unknown
-	CrawlsUntil Time  // other nodes get the new copies until then, because this one was much too slow
+	CrawlsUntil Time  // until then, new copies prefer other nodes, because this node pulled much too slowly
 	Relief      Relief
-	Arrivals    []Arrival // of late, the oldest first; immutable
+	Arrivals    []Arrival // copies that recently came from overloaded nodes, oldest first; immutable
 
-	Intake Relief // the last round in which it took chains from nodes with a low score; level 14
+	Intake Relief // the last batch of chains that the node took from nodes with a low score; since feature level 14
 }
 
 // Drain is what a node had when its drain began. The progress of a drain is relative to it.

@@ -17,7 +17,7 @@ type Owner struct {
 	Chain       ChainID
 	Node        NodeID      // "" = vacant
 	Incarnation Incarnation // the process that owns the chain
-	Token       Token       // of the present owner; 0 = vacant
+	Token       Token       // the present owner's fencing token; 0 = vacant
 	Since       Time        // when the present owner was granted the chain, or the last one lost it
 	Yielding    YieldCause  // why the owner must give the chain back; "" = it need not
 	To          NodeID      // intended successor; "" = the leader chooses
@@ -25,14 +25,15 @@ type Owner struct {
 	// again only if no other node can own it.
 	Backoffs []Backoff
 
-	// These are only for the chains of pools; level 10.
-	Pool    PoolID // of the worker, or of the chain if that is vacant
-	Revoked bool   // the worker has not yielded in time, so its list no longer has the chain
+	// These are only for the chains of pools; since feature level 10.
+	Pool    PoolID // the owning worker's pool or, while the chain is vacant, the chain's pool
+	Revoked bool   // the worker did not yield in time, so the chain was removed from its assignments
 	Moved   bool   // a worker has handed the chain over: its cooldown runs from Since
-	// Suspicion is nil unless the chain's owner has crashed; level 12.
+	// Suspicion is nil unless the chain's owner has crashed; since feature level 12.
 	Suspicion *Suspicion
 
-	// Replication is only for chains with acks, whose To outlasts the ownership; level 11.
+	// Replication is set only for databases. For a database, To stays set after the ownership has ended. Since
+	// feature level 11.
 	Replication *Replication
 }
 
@@ -68,8 +69,9 @@ func (o *Owner) BackedOff(node NodeID, now Time) *Backoff {
 	return nil
 }
 
-// RetryPause returns how long a chain stays vacant if only nodes are left that gave it up, the best of them
-// with b: so a service that fails at once does not fill the log.
+// RetryPause returns how long a chain stays vacant before it is granted again to a node that gave it up. The
+// pause applies when no other node can own the chain. It doubles with each failure, so that a service that
+// fails at once does not flood the Raft log with grants.
 func (b *Backoff) RetryPause() time.Duration {
 	return min(100*time.Millisecond<<min(b.Failures, 10), 10*time.Second)
 }
@@ -84,12 +86,12 @@ const (
 	YieldMove     YieldCause = "move"       // the owner's copy moves to another node
 	YieldCopyGone YieldCause = "copy-gone"  // the owner no longer has a copy
 	YieldBalance  YieldCause = "balance"    // the node owns more than its share, or scores below the floor
-	YieldImpaired YieldCause = "impaired"   // the node is slow, or its service does not answer; level 8
-	YieldUnowned  YieldCause = "not-owned"  // the chain's spec no longer has owned
+	YieldImpaired YieldCause = "impaired"   // the node is slow, or its service does not answer; since feature level 8
+	YieldUnowned  YieldCause = "not-owned"  // Spec.Owned was turned off
 	YieldDeleted  YieldCause = "chain-gone" // the chain was deleted
 	YieldReverted YieldCause = "reverted"   // the chain's content was replaced by another version
-	YieldRestored YieldCause = "restored"   // the members of a chain with acks may be outdated; level 11
-	// YieldConstraint says that a worker has more than its maximum, or lacks what the chain requires; level 12.
+	YieldRestored YieldCause = "restored"   // the members of a database may be outdated; since feature level 11
+	// YieldConstraint says that a worker has more than its maximum, or lacks what the chain requires; feature level 12.
 	YieldConstraint YieldCause = "constraint"
 )
 
@@ -105,7 +107,8 @@ type Lease struct {
 // leader does not outlast it.
 const LeaseHeartbeats = 6
 
-// A stretched lease is stretchFactor times as long, but by no more than stretchMax (docs/internals/rules.md#w20).
+// While the servers are overloaded, leases are stretched: they last stretchFactor times as long, but at most
+// stretchMax longer (docs/internals/rules.md#w20).
 const (
 	stretchFactor = 3
 	stretchMax    = 10 * time.Second
@@ -120,8 +123,10 @@ func (v *View) LeaseTTL() time.Duration {
 	return max(ttl, LeaseHeartbeats*v.Heartbeat.Timeout)
 }
 
-// LeaseValidFor returns how long a process may act after it began to renew a lease of length ttl. Its clock may be
-// slow, and after a sleep of the machine it takes 100 ms to notice (docs/internals/rules.md#o3).
+// LeaseValidFor returns how long a process may act after it began to renew a lease of length ttl. The result
+// is less than ttl, so that the owner stops before the leader gives the chain to another process. A tenth is
+// deducted in case the owner's clock runs slow, and 100 ms for the time that the owner needs to notice that
+// its machine was suspended (docs/internals/rules.md#o3).
 func LeaseValidFor(ttl time.Duration) time.Duration { return ttl*9/10 - 100*time.Millisecond }
 
 // Owner returns the ownership of a chain, or nil if the chain needs no owner.
@@ -157,7 +162,7 @@ func (o *Owner) MustYield(c *Chain) YieldCause {
 		return o.Yielding
 	case (o.Replication != nil) != (c.Spec.Acks != nil):
 		return YieldDeleted
-	case o.Replication != nil: // its copy may be the only one with a write, so the leader chooses the moment
+	case o.Replication != nil: // the primary may have the only copy of a write, so the leader decides when it yields
 		return o.Yielding
 	case !c.Spec.Owned:
 		return YieldUnowned
@@ -208,16 +213,16 @@ func (v *View) MayOwn(c *Chain, node NodeID) Verdict {
 		return Refuse(IneligibleTarget, "node %s is %s", node, n.State)
 	case h == nil || !LiveOn(c, h, n):
 		return Refuse(NotHolder, "node %s has no live copy of chain %s", node, c.ID)
-	case !v.counts(c, node):
+	case !v.isMemberIfDatabase(c, node):
 		return Refuse(IneligibleTarget, "the copy of chain %s on node %s does not count yet", c.ID, node)
-	case v.formerlyPooled(c.ID):
-		return Refuse(RestoreGuard, whyHeld)
+	case v.wasInPool(c.ID):
+		return Refuse(RestoreGuard, whyPoolsHeld)
 	}
 	return Verdict{}
 }
 
-// MayReplace refuses a move to a node that is [View.Unable] to take over. It also refuses what
-// [View.MayIsolate] does.
+// MayReplace checks whether a copy of the chain may move between the two nodes. The target must be able to do
+// the old holder's job ([View.Unable]), and must keep the chain's isolation ([View.MayIsolate]).
 func (v *View) MayReplace(c *Chain, from, to NodeID) Verdict {
 	if why := v.Unable(c, v.Node(from), v.Node(to)); why != "" {
 		return Refuse(IneligibleTarget, "node %s %s chain %s", to, why, c.ID)
@@ -231,13 +236,13 @@ const (
 	UnableToCopy = "has the built-in store, which cannot copy a runner's data of"
 )
 
-// Unable returns why node to cannot take the place of from as a holder of c, or "". from is nil for a copy that
-// replaces none.
+// Unable returns why the target node (to) cannot replace the old holder (from) of the chain, or "" if it can.
+// from is nil if the new copy replaces no other.
 func (v *View) Unable(c *Chain, from, to *Node) string {
 	switch {
 	case c.Spec.Owned && from.CanOwn() && !to.CanOwn(): // the move would wait for a hand-over for ever
 		return UnableToOwn
-	case v.lacksContent(c) && (from.HasRunner() || v.hasRunnersBytes(c)) && to.EmptyReady():
+	case v.lacksContent(c) && (from.HasRunner() || v.hasDataInRunner(c)) && to.EmptyReady():
 		return UnableToCopy
 	}
 	return ""
@@ -249,16 +254,16 @@ func (v *View) Unable(c *Chain, from, to *Node) string {
 // that owns least for its weight. owned returns how much a node would own with c, or -1 if it cannot become an
 // owner now. No node owns a chain of a pool.
 func (v *View) NextOwner(c *Chain, owned func(*Node) int) *Node {
-	if v.formerlyPooled(c.ID) {
+	if v.wasInPool(c.ID) {
 		return nil
 	}
 	o := v.Owner(c.ID)
 	var best *Node
-	var least ownerRank
+	var bestRank ownerRank
 	for i := range c.Holders {
 		h := &c.Holders[i]
 		n := v.Node(h.Node)
-		if !o.Vacant() && o.Node == h.Node || !n.CanOwn() || !LiveOn(c, h, n) || !v.counts(c, h.Node) {
+		if !o.Vacant() && o.Node == h.Node || !n.CanOwn() || !LiveOn(c, h, n) || !v.isMemberIfDatabase(c, h.Node) {
 			continue
 		}
 		count := owned(n)
@@ -267,15 +272,15 @@ func (v *View) NextOwner(c *Chain, owned func(*Node) int) *Node {
 		}
 		rank := v.ownerRank(c, o, n)
 		rank.load = float64(count) / max(n.Weight.Float(), 1e-6)
-		if best == nil || rank.before(least) {
-			best, least = n, rank
+		if best == nil || rank.isBetterThan(bestRank) {
+			best, bestRank = n, rank
 		}
 	}
 	return best
 }
 
-// Successor is [View.NextOwner] for an owner that can go on: it returns nil unless the next
-// one is expected to stay.
+// Successor is [View.NextOwner] for a voluntary hand-over. It returns nil if the best candidate is unlikely to
+// keep the chain, because that node has recently given the chain up, is leaving, or is losing its copy.
 func (v *View) Successor(c *Chain, owned func(*Node) int) *Node {
 	n := v.NextOwner(c, owned)
 	if n == nil {
@@ -289,27 +294,28 @@ func (v *View) Successor(c *Chain, owned func(*Node) int) *Node {
 
 // ownerRank says how suitable a node is as the next owner of a chain.
 type ownerRank struct {
-	failures int
-	leaves   bool // the node, or the chain's copy from the node
-	impaired bool
-	closed   bool // the node gets no new chains
-	low      int  // see View.lowness
-	load     float64
+	failures     int
+	leaves       bool // the node is leaving, or its copy of the chain is moving away
+	impaired     bool
+	ineligible   bool // the node gets no new chains
+	scorePenalty int  // 0 to 2; see View.lowScorePenalty
+	load         float64
 }
 
 func (v *View) ownerRank(c *Chain, o *Owner, n *Node) ownerRank {
 	m := c.Rebalance()
-	r := ownerRank{leaves: n.Leaving() || m != nil && m.From == n.ID, impaired: n.Impaired(), closed: n.Eligibility != Eligible}
+	r := ownerRank{leaves: n.Leaving() || m != nil && m.From == n.ID, impaired: n.Impaired(), ineligible: n.Eligibility != Eligible}
 	if b := o.BackedOff(n.ID, v.Now); b != nil {
 		r.failures = b.Failures
 	}
-	r.low = v.lowness(c, n)
+	r.scorePenalty = v.lowScorePenalty(c, n)
 	return r
 }
 
-// lowness returns 0 unless the [View.OwnerScore] of n is below the floor of c. Then it returns 2 if another holder
-// is better by more than the gap, because the chain would be handed over again, and else 1.
-func (v *View) lowness(c *Chain, n *Node) int {
+// lowScorePenalty rates the node's [View.OwnerScore] for the chain; a lower result is better. It returns 0 if the
+// score is unknown or reaches the floor, and 1 if the score is below the floor. It returns 2 if, in addition,
+// another holder is better by more than the gap, because the chain would soon be handed over again.
+func (v *View) lowScorePenalty(c *Chain, n *Node) int {
 	if v.OwnerScore == nil {
 		return 0
 	}
@@ -322,27 +328,27 @@ func (v *View) lowness(c *Chain, n *Node) int {
 		if !other.CanOwn() || !LiveOn(c, &c.Holders[i], other) {
 			continue
 		}
-		if its, _ := v.OwnerScore(c, other); its > score+v.Config.GapFor(c.Spec) {
+		if otherScore, _ := v.OwnerScore(c, other); otherScore > score+v.Config.GapFor(c.Spec) {
 			return 2
 		}
 	}
 	return 1
 }
 
-func (r ownerRank) before(than ownerRank) bool {
+func (r ownerRank) isBetterThan(other ownerRank) bool {
 	switch {
-	case r.failures != than.failures:
-		return r.failures < than.failures
-	case r.leaves != than.leaves:
-		return than.leaves
-	case r.impaired != than.impaired:
-		return than.impaired
-	case r.closed != than.closed:
-		return than.closed
-	case r.low != than.low:
-		return r.low < than.low
+	case r.failures != other.failures:
+		return r.failures < other.failures
+	case r.leaves != other.leaves:
+		return other.leaves
+	case r.impaired != other.impaired:
+		return other.impaired
+	case r.ineligible != other.ineligible:
+		return other.ineligible
+	case r.scorePenalty != other.scorePenalty:
+		return r.scorePenalty < other.scorePenalty
 	}
-	return r.load < than.load
+	return r.load < other.load
 }
 
 // Owns reports whether a process of node owns a chain, which may be deleted. The copy on
@@ -357,8 +363,8 @@ func (v *View) WhyVacant(c *Chain) string {
 	switch {
 	case c.Spec.Pool != "":
 		return v.whyVacantInPool(c)
-	case v.formerlyPooled(c.ID):
-		return whyHeld
+	case v.wasInPool(c.ID):
+		return whyPoolsHeld
 	}
 	live, able := 0, 0
 	gaveUp := ""
@@ -376,7 +382,7 @@ func (v *View) WhyVacant(c *Chain) string {
 		if b == nil {
 			return "a new owner is being chosen"
 		}
-		gaveUp = fmt.Sprintf("the service on node %s gave it up %s", n.ID, times(b.Failures))
+		gaveUp = fmt.Sprintf("the service on node %s gave it up %s", n.ID, formatTimes(b.Failures))
 	}
 	switch {
 	case live == 0:
@@ -387,7 +393,7 @@ func (v *View) WhyVacant(c *Chain) string {
 	return gaveUp
 }
 
-func times(n int) string {
+func formatTimes(n int) string {
 	if n == 1 {
 		return "once"
 	}

@@ -45,40 +45,41 @@ func ParsePoolID(s string) (PoolID, error) {
 // Silence says what the workers of a pool do when no server answers.
 type Silence string
 
-// With SilenceContinue, a worker that is cut off overlaps with its successor.
+// Values of [Silence]. With SilenceContinue, a worker that is cut off from the servers keeps running its
+// chains, so a chain may have two owners at once.
 const (
 	SilenceStop     Silence = "stop"
 	SilenceContinue Silence = "continue"
 )
 
-// Pool is one service: its workers and its chains. These have no copies, and any worker of the pool
-// may own any of them. A Pool is immutable.
+// Pool is a group of workers that run one service, and their chains. The chains have no copies, and any worker
+// of the pool may own any of them. A Pool is immutable.
 type Pool struct {
 	ID        PoolID
 	Slots     int  // keys are divided among this many chains; 0 = they are not
 	OnDemand  bool // each key gets a chain at its first use
 	OnSilence Silence
 	ChainsMax int           // 0 = no limit
-	Settings  *PoolSettings // nil = the defaults; see [Pool.Policy]; level 12
+	Settings  *PoolSettings // nil = the defaults; see [Pool.Policy]; since feature level 12
 
 	Generation Generation // last change of the fields above
 	Created    Time
-	Deleted    bool // it only keeps its name taken until its last chain is freed
+	Deleted    bool // the pool is deleted, but its name stays taken until its last chain is released
 	Brake      Brake
 
-	// These are known from level 12 on.
-	Starting bool     // it has a minimum of workers, and has made no grant since it had none
+	// The following fields are set from feature level 12 on.
+	Starting bool     // WorkersMin is set, and no chain has been granted since the pool was last without workers
 	Holds    *Holds   // nil = none
 	Crashes  *Crashes // nil = none
 
-	Losses *Losses // nil = none; level 13
+	Losses *Losses // nil = none; since feature level 13
 }
 
-// Brake limits what the remaining workers get after many have fallen silent
-// (docs/internals/rules.md#w12).
+// Brake limits how many chains each remaining worker gets after many workers of a pool have stopped
+// responding, so that the survivors are not overloaded (docs/internals/rules.md#w12).
 type Brake struct {
 	Until     Time // Never = it is not engaged
-	ChainsMax int  // for each worker
+	ChainsMax int  // the most chains that one worker may own while the brake is engaged
 }
 
 // BrakeTime is how long a brake lasts, and within which time workers must fall silent to engage it.
@@ -87,7 +88,8 @@ const BrakeTime = time.Minute
 // Engaged reports whether the brake applies at time now.
 func (b Brake) Engaged(now Time) bool { return now < b.Until }
 
-// ChainOf returns the chain of a key (docs/internals/rules.md#w9). On demand, it need not exist.
+// ChainOf returns the id of the chain that a key maps to (docs/internals/rules.md#w9). In a pool with
+// OnDemand, that chain may not exist yet.
 func (p *Pool) ChainOf(key string) (ChainID, error) {
 	switch {
 	case p.Slots == 0 && !p.OnDemand:

@@ -13,10 +13,10 @@ const (
 	ReasonRevoked     ReasonName = "revoked"      // the worker has not yielded within handover_timeout
 	ReasonJoined      ReasonName = "joined"       // a session has begun
 	ReasonStopped     ReasonName = "stopped"      // a stopping worker has given back its last chain
-	ReasonPoolDeleted ReasonName = "pool-deleted" // so has a worker of a deleted pool
+	ReasonPoolDeleted ReasonName = "pool-deleted" // a worker of a deleted pool has given back its last chain
 	ReasonEvicted     ReasonName = "evicted"      // an operator has taken all chains from the worker
 	ReasonLeaseLapsed ReasonName = "lease-lapsed" // the worker had to stop, because no server renewed its lease
-	ReasonRegranted   ReasonName = "regranted"    // it gets the chain again after that
+	ReasonRegranted   ReasonName = "regranted"    // the worker gets the chain back after its lease lapsed
 	ReasonCrashes     ReasonName = "crashes"      // the owners of the chain keep crashing
 )
 
@@ -134,8 +134,8 @@ func (c *Chain) MayHaveCopies() Verdict {
 	return Refuse(Invalid, "chain %s belongs to pool %s, and so has neither copies nor content", c.ID, c.Spec.Pool)
 }
 
-// formerlyPooled reports whether a worker from before a restore may still act for a chain with that id.
-func (v *View) formerlyPooled(id ChainID) (ok bool) {
+// wasInPool reports whether a worker from before a restore may still act for a chain with that id.
+func (v *View) wasInPool(id ChainID) (ok bool) {
 	if v.FormerPoolChains != nil {
 		_, ok = v.FormerPoolChains.Get(id)
 	}

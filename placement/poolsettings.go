@@ -15,17 +15,18 @@ const PoolSettingsLevel = feature.PoolSettings
 // PoolSettings are the settings of a pool that can change while it runs. Zero values are the defaults.
 // They are immutable.
 type PoolSettings struct {
-	WorkerChainsMax int // for each worker that names no maximum of its own; 0 = no limit
-	WorkersMin      int // the first grants wait for so many workers
+	WorkerChainsMax int // limit of chains for each worker that sets no limit of its own; 0 = no limit
+	WorkersMin      int // no chain is granted at first until the pool has this many workers
 
-	// These are for the chains that have none of their own. Weight is in millionths; 0 = 1.0.
+	// Weight, Require and Prefer are defaults for the specs of the pool's chains. Weight is in millionths; 0 =
+	// 1.0.
 	Weight  int64
 	Require []string
 	Prefer  []string
 
 	Scored          bool          // the installed scorer places the chains
-	Cooldown        time.Duration // 0 = that of the cluster
-	HandoverTimeout time.Duration // 0 = that of the cluster
+	Cooldown        time.Duration // 0 = the cluster's setting; see [View.PoolCooldown]
+	HandoverTimeout time.Duration // 0 = the cluster's setting
 	NoQuarantine    bool          // no chain is blamed for crashes
 }
 
@@ -68,7 +69,7 @@ func checkWeight(millionths int64) error {
 	return nil
 }
 
-// Fill gives a spec that is not normalized yet the pool's defaults for what it leaves out.
+// Fill sets the empty fields of a spec to the pool's defaults. Call it before [Spec.Normalize].
 func (s PoolSettings) Fill(spec *Spec) {
 	spec.Weight = cmp.Or(spec.Weight, s.Weight)
 	if len(spec.Require) == 0 {
@@ -90,8 +91,8 @@ func (p *Pool) DefaultSpec() *Spec {
 	return &spec
 }
 
-// Follow returns a normalized spec after the pool's defaults have changed from old to s: each field that
-// has the old default gets the new one.
+// Follow updates a normalized spec after the pool's settings have changed: each field that still has the
+// default of the old settings gets the new default.
 func (s PoolSettings) Follow(old PoolSettings, spec Spec) Spec {
 	if spec.Weight == cmp.Or(old.Weight, int64(ScoreOne)) {
 		spec.Weight = cmp.Or(s.Weight, int64(ScoreOne))
@@ -156,7 +157,8 @@ func (h *Holds) Of(name string) Eligibility {
 	return ""
 }
 
-// With returns the holds after a name has got an eligibility, or nil if none is left. "" ends its hold.
+// With returns a copy of the holds in which the worker name has the eligibility e. An empty e removes the
+// name's hold. The result is nil if no hold is left.
 func (h *Holds) With(name string, e Eligibility) *Holds {
 	list := slices.DeleteFunc(slices.Clone(h.List()), func(hold Hold) bool { return hold.Name == name })
 	if e != "" {

@@ -8,12 +8,12 @@ import (
 	"time"
 )
 
-// Fresh reports whether the leader has lately heard that s still holds. Nodes say so twice a second.
-// s may be nil.
+// Fresh reports whether the node has confirmed this status report to the leader within [LagSmall]. Nodes
+// confirm their reports twice a second. s may be nil.
 func (s *Standing) Fresh(now Time) bool { return s != nil && now.Sub(s.Heard) <= LagSmall }
 
-// Seals returns the seals of the vacant chain c, by node: those of its members or, before the first
-// grant, of the copies that are wanted. A seal stays valid when its node fails.
+// Seals returns the seals (see [Seal]) that have been reported for a database without a primary, sorted by
+// node. Only the nodes of [Replication.Asked] count. A seal stays valid when its node fails.
 func (v *View) Seals(c *Chain, standings Standings) []Seal {
 	r := v.Replication(c.ID)
 	var seals []Seal
@@ -26,7 +26,8 @@ func (v *View) Seals(c *Chain, standings Standings) []Seal {
 	return seals
 }
 
-// Asked returns the nodes whose seals count for c, sorted. r may be nil.
+// Asked returns the nodes whose seals count in choosing a primary, sorted: the database's members or, before
+// its first primary, the holders that are neither lost nor dropping. r may be nil.
 func (r *Replication) Asked(c *Chain) []NodeID {
 	if r == nil {
 		return nil
@@ -44,18 +45,19 @@ func (r *Replication) Asked(c *Chain) []NodeID {
 	return nodes
 }
 
-// NextPrimary returns the seal of the best primary for the vacant chain c, or nil
-// (docs/internals/rules.md#r2). Of the copies that [Replication.MayLead], it prefers one that has not given
-// the chain up lately, then the highest position, then the successor, and then as [View.NextOwner] does.
-// owned returns how much a node would own with c, or -1 if it cannot become an owner now.
+// NextPrimary returns the seal of the best new primary for a database that has none, or nil
+// (docs/internals/rules.md#r2). The candidates are the copies that pass [Replication.MayLead]. It prefers a
+// node that has not given the chain up lately, then the highest position, then the intended successor, and
+// then ranks as [View.NextOwner] does. owned returns how much a node would own with this chain, or -1 if the
+// node cannot become an owner now.
 func (v *View) NextPrimary(c *Chain, seals []Seal, owned func(*Node) int) *Seal {
 	o := v.Owner(c.ID)
 	var best *Seal
-	var least ownerRank
-	sized := true // load capacities can be compared only if all candidates have one
+	var bestRank ownerRank
+	allHaveCapacity := true // load capacities can be compared only if all candidates have one
 	for i := range seals {
 		if n := v.Node(seals[i].Node); n != nil && n.LoadCapacity == 0 {
-			sized = false
+			allHaveCapacity = false
 		}
 	}
 	for i := range seals {
@@ -70,24 +72,25 @@ func (v *View) NextPrimary(c *Chain, seals []Seal, owned func(*Node) int) *Seal 
 		rank := v.ownerRank(c, o, n)
 		rank.leaves = rank.leaves || !c.Wanted(n.ID)
 		rank.load = float64(count) / max(n.Weight.Float(), 1e-6)
-		if sized {
+		if allHaveCapacity {
 			rank.load /= float64(n.LoadCapacity)
 		}
 		if best != nil {
-			order := cmp.Or(cmp.Compare(least.failures, rank.failures), s.Position.Compare(best.Position))
-			if order < 0 || order == 0 && s.Node != o.To && (best.Node == o.To || !rank.before(least)) {
+			order := cmp.Or(cmp.Compare(bestRank.failures, rank.failures), s.Position.Compare(best.Position))
+			if order < 0 || order == 0 && s.Node != o.To && (best.Node == o.To || !rank.isBetterThan(bestRank)) {
 				continue
 			}
 		}
-		best, least = s, rank
+		best, bestRank = s, rank
 	}
 	return best
 }
 
-// MaySucceed checks whether the copy on node is fit to take over from the primary of c
-// (docs/internals/rules.md#r5): it is a member, follows the primary, and lags by at most [LagSmall]. What was
-// not heard lately does not count. If it is fit, MaySucceed also returns its lag. It checks nothing that
-// [View.MayOwn] checks, and accepts every node if c has no acks. now is the leader's time.
+// MaySucceed checks whether the node's replica can take over from the primary in a hand-over
+// (docs/internals/rules.md#r5). The replica must be a member, follow the primary, and lag by at most
+// [LagSmall]. Stale status reports are ignored. On success, MaySucceed also returns the lag. It does not
+// repeat the checks of [View.MayOwn], and accepts every node if the chain is not a database. now is the
+// leader's cluster time.
 func (v *View) MaySucceed(c *Chain, node NodeID, standings Standings, now Time) (time.Duration, Verdict) {
 	r, o := v.Replication(c.ID), v.Owner(c.ID)
 	if r == nil {
@@ -96,7 +99,7 @@ func (v *View) MaySucceed(c *Chain, node NodeID, standings Standings, now Time) 
 	unfit := func(why string) (time.Duration, Verdict) {
 		return 0, Refuse(IneligibleTarget, "node %s cannot take over chain %s: %s", node, c.ID, why)
 	}
-	primary, own := standings.Of(c.ID, o.Node), standings.Of(c.ID, node)
+	primary, replica := standings.Of(c.ID, o.Node), standings.Of(c.ID, node)
 	i := -1
 	if primary.Fresh(now) {
 		i = slices.IndexFunc(primary.Lags, func(l Lag) bool { return l.Node == node })
@@ -110,28 +113,29 @@ func (v *View) MaySucceed(c *Chain, node NodeID, standings Standings, now Time) 
 		return unfit("its copy is not a member")
 	case i >= 0 && primary.Lags[i].Time > LagSmall:
 		return unfit(fmt.Sprintf("it lags by %v, and at most %v is allowed", primary.Lags[i].Time.Round(100*time.Millisecond), LagSmall))
-	case !own.Fresh(now):
+	case !replica.Fresh(now):
 		return unfit("it has not reported its position lately")
-	case own.Error != "":
-		return unfit("its step fails: " + own.Error)
-	case own.Position == nil:
+	case replica.Error != "":
+		return unfit("its step fails: " + replica.Error)
+	case replica.Position == nil:
 		return unfit("it has lost its data, and is not full again")
 	case !primary.Fresh(now) || primary.Leads != o.Token || primary.Error != "":
 		return unfit(fmt.Sprintf("the primary on node %s has not reported its lag lately", o.Node))
 	case i < 0:
 		return unfit("it is not connected to the primary")
-	case own.Position.Token != o.Token:
+	case replica.Position.Token != o.Token:
 		return unfit("it does not have the primary's first write yet")
 	}
-	if why := own.Vitals.whyNoSuccessor(&primary.Vitals); why != "" {
+	if why := replica.Vitals.whyNoSuccessor(&primary.Vitals); why != "" {
 		return unfit(why)
 	}
 	return primary.Lags[i].Time, Verdict{}
 }
 
-// WhyNoPrimary is [View.WhyVacant] for a chain with acks. It names the nodes whose seals are missing, and
-// why, and the operator's command if nothing else helps (docs/internals/rules.md#r7). With nil standings, it
-// says what the state shows, and now does not matter; otherwise now is the leader's time.
+// WhyNoPrimary is [View.WhyVacant] for a database. It names the nodes whose seals are missing, and why. If
+// waiting cannot help, it names the command that an operator must run (docs/internals/rules.md#r7). now is the
+// leader's cluster time. If standings is nil, the answer rests on the replicated state alone, and now is
+// ignored.
 func (v *View) WhyNoPrimary(c *Chain, standings Standings, now Time) string {
 	r := v.Replication(c.ID)
 	if r == nil {
@@ -143,15 +147,15 @@ func (v *View) WhyNoPrimary(c *Chain, standings Standings, now Time) string {
 	}
 	seals, asked := v.Seals(c, standings), r.Asked(c)
 	var proven, missing []string
-	possible := slices.Clone(seals) // if all answer that still can, and have everything
-	var hopeful []NodeID            // waiting may let them lead
+	possible := slices.Clone(seals) // the best case: each node that can still seal does, and has every write
+	var candidates []NodeID         // nodes that may yet become the primary if the leader waits
 	for _, node := range asked {
 		sealed := slices.ContainsFunc(seals, func(s Seal) bool { return s.Node == node })
-		why, final := v.whySilent(node, standings.Of(c.ID, node), r.Seal, now)
-		// With 0 acks, the leader in the end grants any copy that is not empty.
+		why, final := v.whyCannotSealOrLead(node, standings.Of(c.ID, node), r.Seal, now)
+		// With acks 0, the leader eventually accepts any sealed copy that is not empty as the primary.
 		suffices := r.Acks == 0 && len(r.Members) > 0 && sealed && *standings.Of(c.ID, node).Position != Position{}
 		if !final {
-			hopeful = append(hopeful, node)
+			candidates = append(candidates, node)
 		}
 		switch {
 		case (suffices || r.MayLead(node, seals)) && why == "":
@@ -177,7 +181,7 @@ func (v *View) WhyNoPrimary(c *Chain, standings Standings, now Time) string {
 	case len(r.Members) == 0:
 		return "its first primary waits for the seal of " + list
 	case !slices.ContainsFunc(possible, func(s Seal) bool {
-		return slices.Contains(hopeful, s.Node) && (r.MayLead(s.Node, possible) || r.Acks == 0 && s.Position != Position{})
+		return slices.Contains(candidates, s.Node) && (r.MayLead(s.Node, possible) || r.Acks == 0 && s.Position != Position{})
 	}):
 		return fmt.Sprintf("too few copies can seal: %s; %s", list, command)
 	case len(missing) == 0:
@@ -186,9 +190,9 @@ func (v *View) WhyNoPrimary(c *Chain, standings Standings, now Time) string {
 	return "it waits for the seal of " + list
 }
 
-// whySilent returns why a node with the standing s cannot seal or lead now, or "". final says that
-// waiting does not help.
-func (v *View) whySilent(node NodeID, s *Standing, seal Token, now Time) (why string, final bool) {
+// whyCannotSealOrLead returns why a node cannot seal or become the primary now, or "". s is the node's status report,
+// and may be nil. final says that waiting does not help.
+func (v *View) whyCannotSealOrLead(node NodeID, s *Standing, seal Token, now Time) (why string, final bool) {
 	switch n := v.Node(node); {
 	case n == nil || n.State == NodeLeft:
 		return "has left the cluster", true

@@ -21,7 +21,7 @@ const CapabilityMemoryLimitBytes = "memory_limit_bytes"
 // Quota is the quota of the state (docs/internals/rules.md#s34): a number of bytes, or one of the constants.
 type Quota int64
 
-// Quotas that are no number. The state stores QuotaWarn as QuotaUnset.
+// Special values of [Quota]. The state stores QuotaWarn as QuotaUnset.
 const (
 	QuotaUnset Quota = 0  // in a new configuration: the quota stays as it is
 	QuotaAuto  Quota = -1 // 1/QuotaShare of the smallest server's memory
@@ -29,8 +29,9 @@ const (
 	QuotaWarn  Quota = -3 // as QuotaAuto, but nothing is refused
 )
 
-// QuotaShare says which part of the memory the state gets by default. A node has two states while it
-// installs a snapshot or computes a plan, as much again in garbage, and the pages of its log.
+// QuotaShare sets the default quota: the state may use 1/QuotaShare of a node's memory. The rest is needed
+// because a node holds two states while it installs a snapshot or computes a plan, as much again in garbage,
+// and the pages of its log.
 const QuotaShare = 5
 
 // QuotaMin is the smallest quota in bytes.

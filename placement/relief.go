@@ -1,16 +1,20 @@
 package placement
 
-// Relief is the last round in which a node gave up chains, because it was overloaded or a user's score was low. It
-// also describes the last round in which a node took such chains. The zero value is none.
+// Relief describes the last batch of chains that left a node because the node was overloaded, or a user's
+// score for it was low. [Node].Intake uses the same type for the last batch that a node received. The zero
+// value means no batch.
+//
+// Chains leave in batches because load figures lag. Otherwise, all chains would leave a busy node before its
+// load average had begun to fall. The rules call a batch a round (docs/internals/rules.md#s36).
 type Relief struct {
-	At    Time // when a move of the round last opened or completed
-	Size  int  // how many chains may move in the round
-	Given int  // how many have
+	At    Time // when a move of the batch last opened or completed
+	Size  int  // how many chains may move in the batch
+	Given int  // how many chains have been counted against Size
 
-	// These are set only if a user's score has called for the round, from level 14 on.
-	Number   int    // of the round, from 1 on, among those that have closely followed each other
-	Open     int    // its moves of copies that have not completed; they may have been cancelled
-	Base     int    // the number of chains of which Size is the share
+	// The following fields are set only if a user's score caused the batch, from feature level 14 on.
+	Number   int    // position of the batch in a series of consecutive batches, from 1
+	Open     int    // the batch's moves of copies that have not completed; they may have been cancelled
+	Base     int    // the number of chains from which Size was computed; see Config.EvictShare
 	ScoredBy string // as in [Decision]
 }
 

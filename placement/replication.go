@@ -9,11 +9,12 @@ import (
 	"github.com/holdfast-cluster/holdfast/internal/feature"
 )
 
-// ReplicationLevel is the feature level of chains with [Spec].Acks (docs/internals/rules.md#replicas).
+// ReplicationLevel is the feature level that adds databases: chains whose spec sets Acks
+// (docs/internals/rules.md#replicas).
 const ReplicationLevel = feature.Replication
 
-// CapabilityAdapter has the value "yes" on a node with an adapter. Such nodes hold the chains with
-// acks, and no others.
+// CapabilityAdapter has the value "yes" on a node with an adapter. Such nodes hold databases, and no other
+// chains.
 const CapabilityAdapter = "holdfast.adapter"
 
 // HasAdapter reports whether the node runs software that replicates itself. n may be nil.
@@ -25,13 +26,13 @@ func (n *Node) HasAdapter() bool {
 	return adapter.Text == "yes"
 }
 
-// Suits reports whether the node is of the kind that a chain needs: it has an adapter if, and only if,
-// the chain has acks.
+// Suits reports whether the node is of the kind that a chain needs. A database needs a node with an adapter,
+// and any other chain needs a node without one.
 func (n *Node) Suits(s *Spec) bool { return n.HasAdapter() == (s.Acks != nil) }
 
-// unsuited returns why n is not of the kind that c needs, as a predicate, or "". Below
-// [ReplicationLevel], the capability has no meaning for the state machine.
-func (v *View) unsuited(c *Chain, n *Node) string {
+// whyUnsuited returns why the node fails [Node.Suits] for the chain, as a phrase to follow the node's name, or
+// "". Below [ReplicationLevel] it returns "", because the state machine ignores adapters there.
+func (v *View) whyUnsuited(c *Chain, n *Node) string {
 	switch {
 	case v.FeatureLevel < ReplicationLevel || n.Suits(c.Spec):
 		return ""
@@ -41,7 +42,7 @@ func (v *View) unsuited(c *Chain, n *Node) string {
 	return "has an adapter, and so holds only chains with acks"
 }
 
-// checkAcks checks a spec that has acks, and its defaults.
+// checkAcks validates Acks, which must not be nil. The spec's defaults must already be filled in.
 func (s *Spec) checkAcks() error {
 	switch acks := *s.Acks; {
 	case s.Pool != "":
@@ -54,7 +55,8 @@ func (s *Spec) checkAcks() error {
 	return nil
 }
 
-// MayHaveAcks returns an error if a new spec of c with those acks would change them. nil keeps them.
+// MayHaveAcks returns an error if an update of the spec would change Acks, which is fixed when the chain is
+// created. nil keeps the present value.
 func (c *Chain) MayHaveAcks(acks *int) error {
 	switch {
 	case acks == nil || sameValue(acks, c.Spec.Acks):
@@ -65,7 +67,8 @@ func (c *Chain) MayHaveAcks(acks *int) error {
 	return FieldErrorf("acks", "chain %s was created with acks %d, and that never changes; create another chain", c.ID, *c.Spec.Acks)
 }
 
-// MayHaveContent refuses a chain of a pool or with acks, for a request about content. c may be nil.
+// MayHaveContent refuses a request about content if the chain is a database or belongs to a pool. c may be
+// nil.
 func (c *Chain) MayHaveContent() Verdict {
 	if c != nil && c.Spec.Acks != nil {
 		return Refuse(Invalid, "chain %s has acks: its own software keeps its data, so it has no content", c.ID)
@@ -73,9 +76,10 @@ func (c *Chain) MayHaveContent() Verdict {
 	return c.MayHaveCopies()
 }
 
-// Position says how much a copy has. The zero value is that of a new, empty copy.
+// Position says how far a copy of a database is in the history of writes, like a term and an index in Raft. A
+// new, empty copy has the zero value.
 type Position struct {
-	Token  Token  // the last one in the copy's own data
+	Token  Token  // the latest fencing token that is recorded in the copy's own data
 	Offset uint64 // in the software's own unit; it grows with each write under one token
 }
 
@@ -87,48 +91,51 @@ func (p Position) Compare(q Position) int {
 // String returns "TOKEN/OFFSET".
 func (p Position) String() string { return fmt.Sprintf("%d/%d", p.Token, p.Offset) }
 
-// Member is a copy that counts: it may have confirmed writes.
+// Member is a copy in the replica set of a database. It may hold confirmed writes, so a failover must take it
+// into account.
 type Member struct {
 	Node    NodeID
 	Address string // at which clients and replicas reach the copy
 }
 
-// Replication is what the state knows of a chain with acks, besides its owner. It is immutable.
+// Replication is what the state knows of a database, besides its owner. It is immutable.
 type Replication struct {
 	// ID tells the chain's data from that of every other chain, also of another cluster or an earlier
 	// one with the same name: the first 8 characters of the lineage, "-", and the revision of its creation.
 	ID   string
 	Acks int
-	// Members is the set S, sorted by node, with the primary. It is empty before the first grant. A member
-	// need not be a holder, or even a node, any more (docs/internals/rules.md#r1).
+	// Members is the replica set, including the primary, sorted by node. The rules call it S
+	// (docs/internals/rules.md#r1). It is empty until the first primary is chosen. A member may stay listed after
+	// its holder, or even its node, has been removed.
 	Members  []Member
-	Revision Revision // at which a member last entered or left
-	// Seal says that all tokens up to it have ended. It is never 0.
+	Revision Revision // the revision at which Members last changed
+	// Seal is the fencing token that copies must seal: it and all lower tokens have ended. It is never 0.
 	Seal    Token
 	Primary NodeID    // the owner, or the last one; "" = there has been none
-	From    *Position // that the last grant named; nil = none
-	// Doubted says that Members may be outdated, so that only an operator can grant the chain
-	// (docs/internals/rules.md#r7).
+	From    *Position // the position of Primary when it was chosen; nil = none
+	// Doubted says that Members may be outdated after a recovery or a restore, so only an operator can choose the
+	// next primary (docs/internals/rules.md#r7).
 	Doubted bool
 
-	// These are of [KeptDataLevel].
+	// The following fields exist from [KeptDataLevel] on.
 
-	Lossy *LossyGrant // the last one; nil = none
+	Lossy *LossyGrant // the last choice of a primary that may have lost writes; nil = none
 	// Retained are the nodes that keep a version under this ID. They can hold no other copy of the chain.
 	Retained []NodeID
 
-	// DirectTTL is the longest that a direct renewal of the present or last token can last. It never shrinks
-	// before the next grant. 0 = that token gets none (docs/internals/rules.md#r11).
+	// DirectTTL is the longest that a direct renewal of the present or last primary's lease can last. A direct
+	// renewal comes from a replica instead of the leader (docs/internals/rules.md#r11). The value never shrinks
+	// until the next primary is chosen. 0 = this primary gets no direct renewals.
 	DirectTTL time.Duration
 
-	// These are of level 15 (docs/internals/rules.md#r12).
+	// The following fields exist from feature level 15 on (docs/internals/rules.md#r12).
 
 	Ceilings []Ceiling // oldest first
-	Written  *Position // no client has written between it and From; nil = unknown
+	Written  *Position // no client has written between this position and From; nil = unknown
 }
 
-// Replication returns that of a chain. It is nil if the chain has no acks, or while the owner of a
-// deleted chain with that id is giving it back.
+// Replication returns the replication state of a database. It returns nil for any other chain, and while the
+// owner of a deleted chain with that id is still giving it back.
 func (v *View) Replication(chain ChainID) *Replication {
 	if o := v.Owner(chain); o != nil && o.Yielding != YieldDeleted {
 		return o.Replication
@@ -150,8 +157,9 @@ func (r *Replication) Member(node NodeID) *Member {
 // Retains reports whether node is one of Retained. r may be nil.
 func (r *Replication) Retains(node NodeID) bool { return r != nil && slices.Contains(r.Retained, node) }
 
-// doubted reports whether nobody knows which copies of c have its data (docs/internals/rules.md#r9).
-func (v *View) doubted(c *Chain) bool {
+// hasDoubtedMembers reports whether the chain is a database whose list of members may be outdated, so that any copy may
+// have its latest writes (docs/internals/rules.md#r9).
+func (v *View) hasDoubtedMembers(c *Chain) bool {
 	if c.Spec.Acks == nil || v.FeatureLevel < KeptDataLevel {
 		return false
 	}
@@ -166,16 +174,20 @@ func (c *Chain) Wanted(node NodeID) bool {
 	return h != nil && !h.Lost && h.Phase != Dropping
 }
 
-// Seal is the answer of a copy that neither leads nor follows under [Replication].Seal or a lower token.
-// A copy without a position gives none.
+// Seal is the final position of a copy under a former primary. The copy reports it after it has stopped
+// leading or following under [Replication].Seal and all lower fencing tokens. A copy without a position
+// reports no seal.
+//
+// A failover compares seals, because any other position may still grow: replica B could confirm one more write
+// of the old primary A after the leader had chosen replica C, and that write would be lost.
 type Seal struct {
 	Node     NodeID
 	Address  string
 	Position Position
 }
 
-// MayRunPrimary checks what a chain with acks needs of the node of its next owner. [Replication.MayLead]
-// checks the copy.
+// MayRunPrimary checks whether a node can run the primary of a database. It does not check the data of the
+// node's copy; [Replication.MayLead] does.
 func (v *View) MayRunPrimary(chain ChainID, node NodeID) Verdict {
 	switch n := v.Node(node); {
 	case n == nil:
@@ -187,28 +199,34 @@ func (v *View) MayRunPrimary(chain ChainID, node NodeID) Verdict {
 	case v.Replication(chain).Retains(node):
 		return Refuse(IneligibleTarget, "node %s keeps its copy as a version; see: holdfast chain versions %s",
 			node, chain)
-	case v.formerlyPooled(chain):
-		return Refuse(RestoreGuard, whyHeld)
+	case v.wasInPool(chain):
+		return Refuse(RestoreGuard, whyPoolsHeld)
 	}
 	return Verdict{}
 }
 
-// counts reports whether the copy of c on node is a member, if c has acks.
-func (v *View) counts(c *Chain, node NodeID) bool {
+// isMemberIfDatabase reports whether the node's copy is a [Member] of the database. It returns true if the
+// chain is not a database.
+func (v *View) isMemberIfDatabase(c *Chain, node NodeID) bool {
 	return c.Spec.Acks == nil || v.Replication(c.ID).Member(node) != nil
 }
 
-// SealsNeeded returns how many seals a failover needs without that of the last primary.
+// SealsNeeded returns how many seals a failover needs if the last primary has not sealed.
 func (r *Replication) SealsNeeded() int { return len(r.Members) - r.Acks }
 
-// MayLead reports whether the seals prove that the copy on node has every confirmed write
+// MayLead reports whether the seals prove that the node's copy has every confirmed write
 // (docs/internals/rules.md#r2). seals has each node at most once.
+//
+// A confirmed write is on the primary and on Acks replicas, so any len(Members)-Acks members include one that
+// has the write. Take primary A, replicas B and C, and Acks 1. If A dies, B's seal alone proves nothing,
+// because only C may have confirmed the last write. Once both have sealed, the one that is further ahead may
+// lead. A copy that has reached the last primary's own seal needs no other seals.
 func (r *Replication) MayLead(node NodeID, seals []Seal) bool {
 	i := slices.IndexFunc(seals, func(s Seal) bool { return s.Node == node })
 	if i < 0 || r.Doubted {
 		return false
 	}
-	if len(r.Members) == 0 { // the first grant makes these seals the members
+	if len(r.Members) == 0 { // the nodes of these seals become the members when the first primary is chosen
 		return len(seals) > r.Acks && !slices.ContainsFunc(seals, func(s Seal) bool { return s.Position != Position{} })
 	}
 	if r.Member(node) == nil || !r.Lossy.reachedBy(seals[i].Position) {

@@ -58,7 +58,7 @@ type ReportItem struct {
 	// Version is the content version of the copy or, if it is Staged, the one that it was meant to
 	// follow. 0 = none, or unknown. Builds below feature level 6 refuse the field.
 	Version Revision `json:",omitempty"`
-	// Data is the [Replication].ID of a copy without a holder. It and LeftBehind are of [KeptDataLevel].
+	// Data is the [Replication].ID of a copy without a holder. Data and LeftBehind exist from [KeptDataLevel] on.
 	Data string `json:",omitempty"`
 	// LeftBehind asks that the copy be kept, because the last [LossyGrant] may lack its writes.
 	LeftBehind bool `json:",omitempty"`

@@ -18,8 +18,8 @@ const GoalsLevel = feature.Goals
 
 // Names of the resources that every cluster has. No named resource may have one of them.
 const (
-	ResourceLoad   = "load"   // the weights of the copies, or their measured load
-	ResourceBytes  = "bytes"  // their sizes
+	ResourceLoad   = "load"   // the sizes of the copies
+	ResourceBytes  = "bytes"  // the number of copies
 	ResourceCopies = "copies" // their number
 )
 
@@ -148,7 +148,7 @@ func checkResourceName(name string) error {
 
 // Get returns the amount of a resource.
 func (l Resources) Get(name string) Amount {
-	for i := range l { // there are few
+	for i := range l { // a linear search, because the list is short
 		if l[i].Name == name {
 			return l[i].Amount
 		}
@@ -197,8 +197,8 @@ func (v *View) Used(node NodeID) Resources {
 	return used
 }
 
-// lacks returns the first named resource of which n has too little left for a copy of c, or "".
-func (v *View) lacks(c *Chain, n *Node) string {
+// lackingResource returns the first named resource of which n has too little left for a copy of c, or "".
+func (v *View) lackingResource(c *Chain, n *Node) string {
 	if len(c.Spec.Uses) == 0 {
 		return ""
 	}
@@ -241,7 +241,7 @@ const DiskFullDefault = 0.95
 // FullAt returns the share of its capacity beyond which a disk counts as full.
 func (c Config) FullAt() float64 { return cmp.Or(c.DiskFull, DiskFullDefault) }
 
-// Balances reports whether balance levels a resource.
+// Balances reports whether the rebalancer evens out the use of a resource across nodes.
 func (c Config) Balances(resource string) bool {
 	if c.BalanceResources == "" {
 		return resource != ResourceCopies

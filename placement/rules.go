@@ -30,7 +30,7 @@ func (v *View) LiveCount(c *Chain) int {
 	return live
 }
 
-// LiveSources returns the live copies of c in node order, except the one on except.
+// LiveSources returns the live copies of the chain in node order. except names a node to leave out.
 func (v *View) LiveSources(c *Chain, except NodeID) []Source {
 	var list []Source
 	for i := range c.Holders {
@@ -90,7 +90,7 @@ func (v *View) MinReady(c *Chain, mode SwapMode) int {
 // and min-ready). A copy that is not live may go if enough live ones remain. The owner's
 // copy stays.
 func (v *View) MayDrop(c *Chain, node NodeID, mode SwapMode) Verdict {
-	left := v.liveWithout(c, node)
+	left := v.liveCountWithout(c, node)
 	if left < 1 {
 		return Refuse(LastCopy, "chain %s would be left without a live copy", c.ID)
 	}
@@ -98,13 +98,13 @@ func (v *View) MayDrop(c *Chain, node NodeID, mode SwapMode) Verdict {
 		return Refuse(LastCopy, "only the runner of node %s has the data of chain %s; its other copies are empty",
 			node, c.ID)
 	}
-	if v.doubted(c) {
+	if v.hasDoubtedMembers(c) {
 		return Refuse(LastCopy, "chain %s waits for a grant, and any copy may have its last writes", c.ID)
 	}
 	if want := v.MinReady(c, mode); left < want {
 		return Refuse(BelowMinReady, "chain %s would be left with %d live copies, min_ready is %d", c.ID, left, want)
 	}
-	if v.Owns(c.ID, node) { // the last condition, because the scheduler then asks for a hand-over
+	if v.Owns(c.ID, node) { // checked last: the scheduler answers this refusal with a hand-over
 		return Refuse(OwnedCopy, "node %s owns chain %s and must hand it over first", node, c.ID)
 	}
 	return Verdict{}
@@ -132,7 +132,7 @@ func (v *View) LastWithData(c *Chain, node NodeID) bool {
 // leaves at least as many live copies as desired, whatever min_ready allows.
 func (v *View) MayComplete(c *Chain, m *Move) Verdict {
 	if m.Cause == CauseDrain && v.FeatureLevel >= feature.Drains {
-		victim, left := c.Holder(m.From), v.liveWithout(c, m.From)
+		victim, left := c.Holder(m.From), v.liveCountWithout(c, m.From)
 		if victim != nil && v.Live(c, victim) && left < c.Spec.Desired {
 			return Refuse(BelowMinReady, "chain %s would be left with %d live copies of %d", c.ID, left, c.Spec.Desired)
 		}
@@ -148,7 +148,7 @@ func (v *View) EligibleHolder(c *Chain, node NodeID) (reason string, ok bool) {
 	if n == nil {
 		return "the node is not a member", false
 	}
-	if why := v.unsuited(c, n); why != "" {
+	if why := v.whyUnsuited(c, n); why != "" {
 		return "the node " + why, false
 	}
 	if expr := n.unmetRequirement(c); expr != "" {
@@ -193,14 +193,14 @@ func (v *View) TargetCode(c *Chain, node NodeID) Code {
 	return v.blocker(c, node, v.Node(node)).code
 }
 
-// blocker is the reason why a node may not get a copy. Nodes with the same problem have
-// equal blockers, so they can be counted. form may contain a verb for value.
+// blocker is the reason why a node may not get a copy. Nodes with the same problem have equal blockers, so
+// they can be counted. If value is set, form is a fmt format with value as its argument.
 type blocker struct {
 	code        Code
 	form, value string
 }
 
-// String returns a predicate, to be put after the name of the node.
+// String returns a phrase to follow the node's name, such as "is in maintenance".
 func (h blocker) String() string {
 	if h.value == "" {
 		return h.form
@@ -216,7 +216,7 @@ func (v *View) blocker(c *Chain, node NodeID, n *Node) blocker {
 	if c.Holder(node) != nil {
 		return blocker{AlreadyHolder, "already holds chain %s", string(c.ID)}
 	}
-	if why := v.unsuited(c, n); why != "" {
+	if why := v.whyUnsuited(c, n); why != "" {
 		return blocker{IneligibleTarget, why, ""}
 	}
 	if h := n.blocker(); h.code != Accepted {
@@ -243,7 +243,7 @@ func (v *View) blocker(c *Chain, node NodeID, n *Node) blocker {
 	if u := v.Usage(node); n.CapacityBytes > 0 && u.UsedBytes+u.ReservedBytes+v.SizeOf(c) > n.CapacityBytes {
 		return blocker{OverCapacity, "has no room for one more copy of the chain", ""}
 	}
-	if name := v.lacks(c, n); name != "" && n.Resources.Get(name) == 0 {
+	if name := v.lackingResource(c, n); name != "" && n.Resources.Get(name) == 0 {
 		return blocker{IneligibleTarget, "has no resource %s", name}
 	} else if name != "" {
 		return blocker{OverCapacity, "has too little %s left for one more copy of the chain", name}
@@ -279,8 +279,9 @@ func (v *View) CoolingUntil(c *Chain) Time {
 	return v.CoolingSince(c).Add(v.cooldownOf(c.Spec))
 }
 
-// CoolingSince returns when the cooldown of c began. In a pool that the scorer places, it begins again when
-// a worker has handed the chain over, as that of a copy does when its victim drops.
+// CoolingSince returns when the chain's cooldown began. In a pool that the scorer places, the cooldown
+// restarts when a hand-over between workers completes, just as it restarts for other chains when a move drops
+// its victim.
 func (v *View) CoolingSince(c *Chain) Time {
 	if c.Spec.Pool != "" && v.Pool(c.Spec.Pool).Policy().Scored {
 		if o := v.Owner(c.ID); !o.Vacant() && o.Moved {
@@ -297,8 +298,8 @@ func (v *View) cooldownOf(s *Spec) time.Duration {
 	return v.Config.CooldownFor(s)
 }
 
-// Budget checks whether another move of that cause between those nodes fits the budgets.
-// from is "" for a repair.
+// Budget checks whether one more move fits the move budgets: the limits on open moves in the cluster, for the
+// cause, and for each of the two nodes. from is "" for a repair.
 func (v *View) Budget(cause Cause, from, to NodeID) Verdict {
 	cfg, open := v.Config, v.OpenMoves
 	switch {

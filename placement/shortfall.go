@@ -6,10 +6,10 @@ import (
 	"slices"
 )
 
-// Shortfall returns why the members cannot give c all its copies because of their adapters, its named
-// resources or its isolation, wherever other copies move, and what would help, or "" if they can. Unlike
-// [View.WhyUnplaceable], it knows before the first copy is placed, and ignores what passes, such as
-// a node that is down. It looks at every node.
+// Shortfall returns why the cluster can never hold all copies of the chain, however other copies move, and
+// what would help. It considers adapters, named resources and isolation, and returns "" if those allow all
+// copies. Unlike [View.WhyUnplaceable], it works before the first copy is placed, and ignores temporary
+// obstacles, such as a node that is down. It looks at every node.
 func (v *View) Shortfall(c *Chain) string {
 	if why := v.adapterShortfall(c); why != "" {
 		return why
@@ -29,23 +29,23 @@ func (v *View) Shortfall(c *Chain) string {
 	}
 	empty := *v
 	empty.Uses = nil
-	able, scarce := empty.nodesWithRoom(c)
-	if scarce != "" && len(able) < c.Spec.Desired {
-		return fmt.Sprintf("nodes have enough %s for %d of %d copies: add larger nodes, or use less", scarce, len(able), c.Spec.Desired)
+	candidates, scarce := empty.nodesWithRoom(c)
+	if scarce != "" && len(candidates) < c.Spec.Desired {
+		return fmt.Sprintf("nodes have enough %s for %d of %d copies: add larger nodes, or use less", scarce, len(candidates), c.Spec.Desired)
 	}
-	if room := isolatedRoom(c.Spec, able); room < min(c.Spec.Desired, len(able)) {
+	if room := isolatedCopiesMax(c.Spec, candidates); room < min(c.Spec.Desired, len(candidates)) {
 		return fmt.Sprintf("isolation leaves room for %d of %d copies: add a node with another --%s", room, c.Spec.Desired, c.Spec.Isolate)
 	}
 	return ""
 }
 
-// adapterShortfall is [View.Shortfall] for a chain that has too few nodes of its kind.
+// adapterShortfall is the part of [View.Shortfall] that checks whether enough nodes pass [Node.Suits].
 func (v *View) adapterShortfall(c *Chain) string {
 	suited, others := 0, 0
 	v.Nodes.Ascend("", func(_ NodeID, n *Node) bool {
 		switch {
 		case n.State == NodeLeft:
-		case v.unsuited(c, n) == "":
+		case v.whyUnsuited(c, n) == "":
 			suited++
 		default:
 			others++
@@ -68,31 +68,31 @@ func (v *View) NeedsRoom(c *Chain) string {
 	if len(c.Spec.Uses) == 0 || v.Missing(c) <= 0 {
 		return ""
 	}
-	able, scarce := v.nodesWithRoom(c)
-	if scarce == "" || isolatedRoom(c.Spec, able) >= c.Spec.Desired {
+	candidates, scarce := v.nodesWithRoom(c)
+	if scarce == "" || isolatedCopiesMax(c.Spec, candidates) >= c.Spec.Desired {
 		return ""
 	}
 	return fmt.Sprintf("too little %s is free, so other copies have to make room first, if they can", scarce)
 }
 
-// nodesWithRoom returns the members that satisfy the requirements of c and have a copy or the named
-// resources for one. scarce is a resource that another of them lacks, or "".
-func (v *View) nodesWithRoom(c *Chain) (able []*Node, scarce string) {
+// nodesWithRoom returns the nodes that satisfy the chain's requirements, and either hold a copy or have enough
+// named resources for one. scarce names a resource for lack of which a node was left out, or is "".
+func (v *View) nodesWithRoom(c *Chain) (candidates []*Node, scarce string) {
 	v.Nodes.Ascend("", func(id NodeID, n *Node) bool {
-		switch name := v.lacks(c, n); {
-		case n.State == NodeLeft || v.unsuited(c, n) != "" || n.unmetRequirement(c) != "":
+		switch name := v.lackingResource(c, n); {
+		case n.State == NodeLeft || v.whyUnsuited(c, n) != "" || n.unmetRequirement(c) != "":
 		case name == "" || c.Holder(id) != nil:
-			able = append(able, n)
+			candidates = append(candidates, n)
 		case scarce == "":
 			scarce = name
 		}
 		return true
 	})
-	return able, scarce
+	return candidates, scarce
 }
 
-// isolatedRoom returns how many of the nodes can have a copy at the same time. It sorts them.
-func isolatedRoom(s *Spec, nodes []*Node) int {
+// isolatedCopiesMax returns how many of the nodes can have a copy at the same time. It sorts them.
+func isolatedCopiesMax(s *Spec, nodes []*Node) int {
 	if s.Isolate == "" {
 		return len(nodes)
 	}
@@ -102,7 +102,7 @@ func isolatedRoom(s *Spec, nodes []*Node) int {
 		if i > 0 && !s.sameDomain(n, nodes[i-1]) {
 			inDomain = 0
 		}
-		if inDomain++; inDomain <= s.perDomain() {
+		if inDomain++; inDomain <= s.copiesPerDomain() {
 			room++
 		}
 	}

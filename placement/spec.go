@@ -51,18 +51,18 @@ type Spec struct {
 	Colocate     []string
 	Near         []string // label expressions: holders should have a short round trip to nodes that satisfy them
 
-	Owned bool // one of the holders owns the chain; level 4
+	Owned bool // one of the holders owns the chain; since feature level 4
 
-	Uses    Resources // what one copy takes of the nodes' named resources; level 7
-	Isolate Isolation // a copy stays missing rather than share this; "" = none; level 7
+	Uses    Resources // what one copy takes of the nodes' named resources; since feature level 7
+	Isolate Isolation // the failure domain that copies never share, even if one stays missing; feature level 7
 
-	Pool PoolID // a worker of this pool owns the chain: Owned is set, and Desired is 0; level 10
+	Pool PoolID // a worker of this pool owns the chain: Owned is set, and Desired is 0; since feature level 10
 
-	// Acks says that the software replicates itself, and answers a write only when so many replicas have it.
-	// Owned is set, and it never changes. nil = it does not; level 11.
+	// Acks makes the chain a database: its software replicates itself, and confirms a write only when this many
+	// replicas have it. Acks implies Owned, and never changes. nil = not a database. Since feature level 11.
 	Acks *int
-	// OnSilence is [SilenceContinue] if the primary goes on without the leader while its replicas renew its
-	// lease. "" = it stops; level 12.
+	// OnSilence is [SilenceContinue] if the primary keeps serving while the leader is unreachable, as long as its
+	// replicas renew its lease. "" = the primary stops. Since feature level 12.
 	OnSilence Silence
 }
 

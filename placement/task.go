@@ -51,7 +51,7 @@ type Task struct {
 	// (docs/internals/rules.md#s1).
 	First    bool
 	Spec     Spec
-	Cause    Cause // of the move that makes the copy; "" = there is none
+	Cause    Cause // the cause of the move that makes the copy; "" = no move
 	Deadline Time  // when the move is cancelled unless it progresses; Never = none
 	// Adopt says that the node already has the copy under AdoptEpoch. It keeps the bytes
 	// and changes their epoch.
@@ -65,8 +65,8 @@ type Task struct {
 	DropAfter time.Time
 	// Successors are the live copies that remain after a drop.
 	Successors []Source
-	// Prove says that at most one other live copy would remain. It must prove that it has
-	// the same bytes before this one is deleted.
+	// Prove says that at most one other live copy would remain after the drop. The remaining copy must prove that
+	// it has the same bytes before this node deletes its own.
 	Prove bool
 }
 

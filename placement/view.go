@@ -25,7 +25,7 @@ type Freeze struct {
 // Heartbeat is the raft heartbeat that all voters use (docs/internals/rules.md#s17).
 type Heartbeat struct {
 	Timeout time.Duration // a voter that hears nothing for this long starts an election; 0 = never set
-	Reason  string        // why it is not shorter
+	Reason  string        // why Timeout is not shorter
 	Since   Time
 }
 
@@ -73,33 +73,37 @@ type View struct {
 	OwnedBy  Table[NodeID, ChainSet]
 	Leases   Table[Incarnation, Lease]
 	LeaseMax time.Duration // the longest lease that may still run: LeaseTTL, or longer after it was shortened
-	// LeasesStretched says that the servers are at their limit, so that [View.LeaseTTL] is longer.
+	// LeasesStretched says that the servers are overloaded, so [View.LeaseTTL] is longer than configured.
 	LeasesStretched bool
 
-	// These are nil without a pool. The three tables above include workers and the chains of pools.
+	// Pools, Members and Workers are nil if there is no pool. Owners, OwnedBy and Leases also cover workers and
+	// the chains of pools.
 	Pools   Table[PoolID, *Pool]
 	Members Table[PoolID, PoolMembers]
 	Workers Table[Incarnation, *Worker]
 	// PoolsHeld says that a restore or a recovery has ended all sessions, and that their leases may
 	// still run. No chain of any pool is granted meanwhile (docs/internals/rules.md#w6).
 	PoolsHeld bool
-	// FormerPoolChains has the ids of chains that a pool has lost in that restore, or since. No node
-	// gets a chain with such an id while the pools are held. nil = none.
+	// FormerPoolChains has the ids of chains that ceased to belong to a pool in or after the restore that set
+	// PoolsHeld. A worker may still act for them, so no node may own a chain with such an id while PoolsHeld is
+	// set. nil = none.
 	FormerPoolChains ChainSet
 
-	// These let the code for nodes skip pools. Use [View.NodesOwn] and [View.EachNodeLease].
+	// PoolOwners and NodeProcesses let code that concerns only nodes skip workers and their chains. Read them
+	// through [View.NodesOwn] and [View.EachNodeLease].
 	PoolOwners    int                          // how many of Owners have a Pool
 	NodeProcesses Table[Incarnation, struct{}] // the keys of Leases that are no workers; nil = all
 
 	Loads Loads // measured loads
-	// Averages has the slow averages of Loads.Chains, which copies follow; see [Config.LoadHalfLife].
+	// Averages has the moving averages of Loads.Chains, by which copies are placed; see [Config.LoadHalfLife].
 	Averages Loads
 
 	Scores []*ScoreTable // the pushed scores, sorted by source; expired tables stay until they are cleared
 
-	// OwnerScore is no part of the state. Whoever chooses owners sets it in a copy of the view, so that the scores
-	// of users count (docs/internals/rules.md#o14). It returns [NoScore] for no opinion, and false if the scorer
-	// has not been asked yet. nil = there are no such scores.
+	// OwnerScore returns a user's score for a node as the owner of a chain (docs/internals/rules.md#o14). It is
+	// not replicated: code that chooses owners sets it in its own copy of the view. The score is [NoScore] if the
+	// scorer has no opinion, and known is false if the scorer has not been asked yet. nil = there are no such
+	// scores.
 	OwnerScore func(*Chain, *Node) (score Score, known bool)
 
 	Uses Table[NodeID, Resources] // totals of Spec.Uses over each node's holders; nil = none

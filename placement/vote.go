@@ -1,7 +1,7 @@
 package placement
 
-// WhyNoVote returns why the node gets no vote, and hands over one that it has, as in "it is
-// drained". It returns "" if the node may vote (docs/internals/rules.md#s16).
+// WhyNoVote returns why the node should not be a Raft voter, as in "it is drained". It returns "" if the node
+// may vote (docs/internals/rules.md#s16).
 func (n *Node) WhyNoVote() string {
 	switch {
 	case n.NonVoter:

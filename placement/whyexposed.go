@@ -8,14 +8,14 @@ import (
 
 // Hindrance is what keeps an exposed or crowded chain from being spread better.
 type Hindrance struct {
-	Code   string // the same for all chains that the same step would help
+	Code   string // equal for all chains that the same remedy would help
 	Why    string
 	Advice string // what would help; "" if only time is needed
 }
 
 // WhyExposed returns why c still has the exposure e. It may look at every node.
 func (d *Domains) WhyExposed(v *View, c *Chain, e Exposure) Hindrance {
-	nodes := v.copyNodes(c, nil)
+	nodes := v.appendCopyNodes(c, nil)
 	if m := c.Rebalance(); m != nil && v.Node(m.To) != nil && !e.Contains(v.Node(m.To)) {
 		if from := v.Node(m.From); from != nil && e.Contains(from) && slices.Contains(nodes, from) {
 			return Hindrance{"moving", fmt.Sprintf("a copy is on its way to node %s", m.To), ""}
@@ -46,8 +46,8 @@ func (d *Domains) WhyExposed(v *View, c *Chain, e Exposure) Hindrance {
 	return Hindrance{"waiting", "a node could take a copy, and the move waits for its turn", explain}
 }
 
-// whyNoTarget returns the most common problem of the nodes on which a copy would lessen the exposure.
-// blocked is false if one of them can take it. nodes are those of the chain's copies.
+// whyNoTarget looks at the nodes on which a copy would lessen the exposure, and returns the most common reason
+// why they cannot take one. blocked is false if one of them can. nodes lists where the chain's copies are now.
 func (d *Domains) whyNoTarget(v *View, c *Chain, e Exposure, nodes []*Node) (h Hindrance, blocked bool) {
 	type problem struct {
 		Hindrance
@@ -84,12 +84,13 @@ func (d *Domains) whyNoTarget(v *View, c *Chain, e Exposure, nodes []*Node) (h H
 	return slices.MaxFunc(problems, func(a, b problem) int { return cmp.Compare(a.nodes, b.nodes) }).Hindrance, true
 }
 
-// relievedBy reports whether a copy on n instead of one in the full domain would spread c better.
+// relievedBy reports whether moving a copy from the overfull zone or rack to node n would spread the chain
+// better.
 func (e Exposure) relievedBy(c *Chain, nodes []*Node, n *Node) bool {
 	if e.Contains(n) || e.Domain == IsolateZone && n.Zone == "" || e.Domain == IsolateRack && n.Rack == "" {
 		return false
 	}
-	if slices.ContainsFunc(c.Spec.Require, func(expr string) bool { return namesPlace(expr) && !n.Matches(expr) }) {
+	if slices.ContainsFunc(c.Spec.Require, func(expr string) bool { return isLocationExpression(expr) && !n.Matches(expr) }) {
 		return false
 	}
 	var inZone, inRack, inFullZone int
@@ -107,21 +108,21 @@ func (e Exposure) relievedBy(c *Chain, nodes []*Node, n *Node) bool {
 	if e.Domain == IsolateZone {
 		return inZone < max(e.Copies-1, 1)
 	}
-	// A rack is not worth a worse spread over the zones.
+	// Do not improve the spread over racks at the cost of the spread over zones, unless the chain isolates racks.
 	return inRack < max(e.Copies-1, 1) && (n.Zone == e.Zone || inZone < inFullZone || c.Spec.Isolate == IsolateRack)
 }
 
-// targetProblem returns why n cannot take the copy of c on from, and the code of the hindrance. The
-// code is "" if it can.
+// targetProblem returns why node n cannot be the target of a move, and the matching [Hindrance].Code, which is
+// "" if it can. from is the node that would give up its copy.
 func (v *View) targetProblem(c *Chain, from NodeID, n *Node) (blocker, string) {
-	if why := v.unsuited(c, n); why != "" {
+	if why := v.whyUnsuited(c, n); why != "" {
 		return blocker{IneligibleTarget, why, ""}, "requirement"
 	}
 	if expr := n.unmetRequirement(c); expr != "" {
 		return blocker{IneligibleTarget, "does not satisfy %q", expr}, "requirement"
 	}
 	h := c.Holder(n.ID)
-	switch b := cmp.Or(v.blocker(c, n.ID, n), v.isolation(c, from, n)); {
+	switch b := cmp.Or(v.blocker(c, n.ID, n), v.isolationBlocker(c, from, n)); {
 	case b.code == Accepted:
 		return b, ""
 	case h != nil && c.Stays(h):
@@ -134,14 +135,14 @@ func (v *View) targetProblem(c *Chain, from NodeID, n *Node) (blocker, string) {
 		return blocker{AlreadyHolder, "is still giving up its old copy", ""}, "no-target"
 	case n.NoSpace || b.code == OverCapacity && b.value == "":
 		return b, "no-room"
-	case b.value != "" && b.value == v.lacks(c, n):
+	case b.value != "" && b.value == v.lackingResource(c, n):
 		return b, "resource"
 	default:
 		return b, "no-target"
 	}
 }
 
-// adviceFor returns what would help c against a problem of n.
+// adviceFor returns the advice for an operator when node n cannot take a copy. code is a [Hindrance].Code.
 func adviceFor(code string, c *Chain, n *Node, domain Isolation) string {
 	where := "zone " + n.Zone
 	if domain == IsolateRack {

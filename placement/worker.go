@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// ProcessHash is the SHA-256 of the 16 bytes of a worker's process, which is the secret of its session.
+// ProcessHash is the SHA-256 of a worker's 16-byte process id. The id itself is the secret of the worker's
+// session.
 type ProcessHash [sha256.Size]byte
 
 // Worker is the session of a process that owns chains of a pool. It is immutable.
@@ -24,25 +25,26 @@ type Worker struct {
 	Since   Time
 
 	Stopping bool     // it gets no chains, and its session ends with its last release
-	Revision Revision // of the last change to the list that it is told; never 0
+	Revision Revision // when the worker's list of assigned chains last changed; never 0
 
-	// These are known from level 12 on.
+	// The following fields are set from feature level 12 on.
 	Weight      int64       // its share relative to the others, in millionths; 0 = 1.0
-	ChainsMax   int         // 0 = that of its pool; see [Pool.ChainsMaxOf]
+	ChainsMax   int         // the most chains that it may own; 0 = the pool's limit; see [Pool.ChainsMaxOf]
 	Eligibility Eligibility // cordoned or draining; "" = it is eligible
 	Conditions  []Condition // sorted by kind
 
-	Relief, Intake Relief // as those of a [Node]; level 14
+	Relief, Intake Relief // see the same fields of [Node]; since feature level 14
 }
 
 // Kinds of the conditions of workers (docs/internals/rules.md#w16).
 const (
-	WorkerNotReady    ConditionKind = "not-ready"   // it says so, and gets no chains
+	WorkerNotReady    ConditionKind = "not-ready"   // the worker reports that it is not ready, and gets no chains
 	WorkerFailing     ConditionKind = "failing"     // it keeps giving up chains that others can run
 	WorkerUnreachable ConditionKind = "unreachable" // a caller cannot connect to it; this moves nothing
 )
 
-// UnreachableFor is how long a caller's report lasts. A caller that still fails repeats it earlier.
+// UnreachableFor is how long a worker stays [WorkerUnreachable] after a caller has reported it. A caller that
+// still cannot connect repeats its report before then.
 const UnreachableFor = time.Minute
 
 // Condition returns the worker's condition of that kind, or nil.
@@ -76,7 +78,7 @@ func (w *Worker) Unmet(exprs []string) string {
 // Node returns the name by which [Owner] and [Lease] know the worker: POOL:ID. No node can have it.
 func (w *Worker) Node() NodeID { return WorkerNode(w.Pool, w.ID) }
 
-// WorkerNode returns the name of a session.
+// WorkerNode returns the name POOL:ID, which stands for a worker's session wherever a node id is expected.
 func WorkerNode(pool PoolID, session Incarnation) NodeID {
 	return NodeID(string(pool) + ":" + strconv.FormatUint(uint64(session), 10))
 }

@@ -7,14 +7,15 @@ import (
 	"strings"
 )
 
-// PreferenceCharge is what a node or a worker that misses all of a chain's preferences is charged, in
-// multiples of the mean use. So all chains may prefer the same half of them.
+// PreferenceCharge is the penalty for a node or worker that satisfies none of a chain's preferences, in
+// multiples of the mean utilization. With 2, preferences can be met even if all chains prefer the same half of
+// the nodes or workers.
 const PreferenceCharge = 2
 
-const whyHeld = "the state was restored, and the leases of earlier workers may still run"
+const whyPoolsHeld = "the state was restored, and the leases of earlier workers may still run"
 
-// MayGrant checks whether a worker may become the owner of c, as far as the state can tell: only the
-// leader knows whether it has a lease. w is nil if its session has ended.
+// MayGrant checks whether the replicated state allows a worker to become the owner of the chain. It does not
+// check the worker's lease, which only the leader knows. w is nil if the worker's session has ended.
 func (v *View) MayGrant(c *Chain, w *Worker) Verdict {
 	switch {
 	case w == nil:
@@ -24,7 +25,7 @@ func (v *View) MayGrant(c *Chain, w *Worker) Verdict {
 	case w.Stopping:
 		return Refuse(IneligibleTarget, "worker %s is stopping", w.Node())
 	case v.PoolsHeld:
-		return Refuse(RestoreGuard, whyHeld)
+		return Refuse(RestoreGuard, whyPoolsHeld)
 	case c.Quarantined(v.Now):
 		return Refuse(Cooling, "%s", whyQuarantined(c))
 	}
@@ -52,7 +53,8 @@ func (v *View) ChainsOf(w *Worker) int {
 	return lease.Chains
 }
 
-// OpenWorkers returns how many workers of a pool are neither held nor unready.
+// OpenWorkers returns the number of a pool's workers, less those with a hold or a condition that may get no
+// chains (see [Worker.Open]).
 func (v *View) OpenWorkers(pool PoolID) int {
 	members := v.MembersOf(pool)
 	open := members.Workers.Len()
@@ -65,10 +67,10 @@ func (v *View) OpenWorkers(pool PoolID) int {
 	return open
 }
 
-// Open reports whether the worker may get chains at all, not considering its room.
-func (w *Worker) Open() bool { return w.closed().code == Accepted }
+// Open reports whether the worker may get chains at all. It does not check the worker's limit of chains.
+func (w *Worker) Open() bool { return w.generalBlocker().code == Accepted }
 
-func (w *Worker) closed() blocker {
+func (w *Worker) generalBlocker() blocker {
 	switch {
 	case w.Stopping:
 		return blocker{IneligibleTarget, "is stopping", ""}
@@ -80,15 +82,15 @@ func (w *Worker) closed() blocker {
 	return blocker{}
 }
 
-// blocker returns why a worker of p, which owns so many chains, may not get c.
+// blocker returns why the worker may not get the chain. owns is the number of chains that the worker has now.
 func (w *Worker) blocker(p *Pool, c *Chain, owns int) blocker {
-	if b := w.closed(); b.code != Accepted {
+	if b := w.generalBlocker(); b.code != Accepted {
 		return b
 	}
 	if expr := w.Unmet(c.Spec.Require); expr != "" {
 		return blocker{IneligibleTarget, "does not satisfy %q", expr}
 	}
-	if most := p.ChainsMaxOf(w); most > 0 && owns >= most {
+	if limit := p.ChainsMaxOf(w); limit > 0 && owns >= limit {
 		return blocker{OverCapacity, "has its maximum of chains", ""}
 	}
 	return blocker{}
@@ -102,7 +104,8 @@ func (p *Pool) ChainsMaxOf(w *Worker) int {
 	return p.Settings.WorkerChainsMax
 }
 
-// WhyStarting returns why a pool with so many workers makes no grant yet, or "".
+// WhyStarting returns a message if the pool still waits for its minimum number of workers before it assigns
+// chains. Otherwise it returns "".
 func (p *Pool) WhyStarting(workers int) string {
 	if !p.Starting || workers >= p.Policy().WorkersMin {
 		return ""
@@ -130,7 +133,7 @@ func (v *View) whyVacantInPool(c *Chain) string {
 	workers := v.MembersOf(c.Spec.Pool).Workers.Len()
 	switch {
 	case v.PoolsHeld:
-		return whyHeld
+		return whyPoolsHeld
 	case c.Quarantined(v.Now):
 		return "it is quarantined: " + c.Quarantine.Error
 	case workers == 0:
@@ -145,16 +148,16 @@ func (v *View) whyVacantInPool(c *Chain) string {
 	return cmp.Or(p.WhyStarting(workers), v.WhyNoWorker(c), "a new owner is being chosen")
 }
 
-// workersAsked is at how many workers an explanation looks, because a list may need one for each chain.
-const workersAsked = 500
+// workersExaminedMax limits how many workers WhyNoWorker examines, because a listing may call it for every chain.
+const workersExaminedMax = 500
 
-// WhyNoWorker returns why no worker of its pool can get a chain, besides its owner. It returns "" if one
-// can, or there is none. The chain need not exist yet.
+// WhyNoWorker returns why no worker of the pool, other than the present owner, can get the chain. It returns
+// "" if some worker can, or if the pool has no other worker. The chain need not exist yet.
 func (v *View) WhyNoWorker(c *Chain) string {
 	p, o := v.Pool(c.Spec.Pool), v.Owner(c.ID)
 	var blockers []blocker
 	var counts []int
-	asked, gaveUp, fits := 0, "", false
+	examined, gaveUp, fits := 0, "", false
 	v.MembersOf(c.Spec.Pool).Workers.Ascend(0, func(id Incarnation, _ struct{}) bool {
 		if !o.Vacant() && o.Incarnation == id {
 			return true
@@ -167,12 +170,12 @@ func (v *View) WhyNoWorker(c *Chain) string {
 			}
 			counts[slices.Index(blockers, b)]++
 		} else if backoff := o.BackedOff(w.Node(), v.Now); backoff != nil {
-			gaveUp = fmt.Sprintf("worker %s gave it up %s", backoff.Node, times(backoff.Failures))
+			gaveUp = fmt.Sprintf("worker %s gave it up %s", backoff.Node, formatTimes(backoff.Failures))
 		} else {
 			fits = true
 		}
-		asked++
-		return !fits && asked < workersAsked
+		examined++
+		return !fits && examined < workersExaminedMax
 	})
 	switch {
 	case fits:
@@ -188,12 +191,12 @@ func (v *View) WhyNoWorker(c *Chain) string {
 		switch counts[i] {
 		case 1:
 			parts[i] = "one " + b.String()
-		case asked:
+		case examined:
 			parts[i] = "each " + b.String()
 		}
 	}
-	if asked == workersAsked {
-		return fmt.Sprintf("it fits on none of the %d oldest workers: %s", asked, strings.Join(parts, "; "))
+	if examined == workersExaminedMax {
+		return fmt.Sprintf("it fits on none of the %d oldest workers: %s", examined, strings.Join(parts, "; "))
 	}
 	return "it fits on no worker: " + strings.Join(parts, "; ")
 }

@@ -5,16 +5,17 @@ type ScoreTable struct {
 	Source string
 	// Rows is sorted by Chain, then Node, then Zone. No two rows are equal in all three.
 	Rows []ScoreRow
-	// Put is when the source last pushed the table, changed or not. From Expires on, the table is no opinion.
+	// Put is when the source last pushed the table, changed or not. From Expires on, the table's scores are
+	// ignored.
 	Put, Expires Time
 
-	// These are known from feature level 14 on.
+	// The following fields are set from feature level 14 on.
 	Actor string    // the client that last changed the rows
 	Lost  []LostRow // sorted like Rows
 }
 
-// LostRow is a row below the floor that an earlier table of the source had, and the present one lacks. For a while,
-// it still keeps chains from coming to its node.
+// LostRow is a row with a score below the floor that the source has omitted from a later table. Until the row
+// expires, it still keeps chains from moving to its node.
 type LostRow struct {
 	ScoreRow
 	Until Time

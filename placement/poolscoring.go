@@ -2,12 +2,12 @@ package placement
 
 import "cmp"
 
-// capabilityWorker has the name of the worker for which a node stands. It is not a valid key, so no real
-// node has it, and no expression reads it.
+// capabilityWorker is the capability in which [Worker.AsNode] stores the worker's name. It is not a valid key,
+// so no real node has it, and no expression can name it.
 const capabilityWorker = "worker name"
 
-// AsNode returns an eligible node that stands for the worker before a scorer. Its load capacity is the
-// worker's weight.
+// AsNode presents the worker as an eligible node, so that a scorer can score it. The node's load capacity is
+// the worker's weight.
 func (w *Worker) AsNode() *Node {
 	return &Node{
 		ID: w.Node(), Incarnation: w.ID, Inventoried: true, State: NodeAlive, Since: w.Since, Eligibility: Eligible,
@@ -20,7 +20,8 @@ func (w *Worker) AsNode() *Node {
 	}
 }
 
-// Name returns the id of a node or, if it stands for a worker, the name of that, which may be empty.
+// Name returns the node's id. For a node made by [Worker.AsNode], it returns the worker's name, which may be
+// empty.
 func (n *Node) Name() string {
 	if name, ok := n.Capabilities.Get(capabilityWorker); ok {
 		return name.Text
@@ -28,7 +29,8 @@ func (n *Node) Name() string {
 	return string(n.ID)
 }
 
-// OnProbation reports whether a worker of the pool is failing, or its name has crashed too often.
+// OnProbation reports whether the worker is failing, or workers with the same name have crashed too often
+// lately.
 func (p *Pool) OnProbation(w *Worker, now Time) bool {
 	return now < p.Probation(w) || w.Condition(WorkerFailing) != nil
 }
@@ -55,9 +57,9 @@ func (v *View) MayEvict(c *Chain, d *Decision) Verdict {
 	case to.ID == o.Incarnation:
 		return Refuse(AlreadyHolder, "worker %s owns chain %s already", o.Node, c.ID)
 	case d.Cause == CauseConstraint:
-		return v.mayConstrain(c)
+		return v.checkConstraintCooldown(c)
 	case d.Cause != CauseBalance:
 		return Refuse(Invalid, "cause: %q evicts no chain from a worker", d.Cause)
 	}
-	return cmp.Or(v.mayDisturb(c), v.MayReturn(c, o.Node, to.Node()))
+	return cmp.Or(v.checkPinAndCooldown(c), v.MayReturn(c, o.Node, to.Node()))
 }

@@ -8,7 +8,7 @@ import (
 // Absence is the maintenance of a node: a planned absence, during which its copies stay where
 // they are and are not replaced (docs/internals/rules.md#s26).
 type Absence struct {
-	Until  Time // then the node counts like any other that is out of reach
+	Until  Time // the deadline; afterwards, the node is treated like any other unreachable node
 	Reason string
 	Gone   bool // the node has been away: the absence ends as soon as it is back and has confirmed its copies
 }
@@ -16,8 +16,8 @@ type Absence struct {
 // Absent reports whether n is in maintenance. n may be nil.
 func (n *Node) Absent() bool { return n != nil && n.Absence != nil }
 
-// StopBlocker is one reason why a node may not be stopped, or one thing that will not work
-// while it is.
+// StopBlocker is one reason why a node may not be stopped, or one thing that will not work while the node is
+// down.
 type StopBlocker struct {
 	Code  Code
 	Chain ChainID // "" = it does not concern a chain
@@ -32,8 +32,8 @@ const StopBlockersMax = 20
 type StopCheck struct {
 	Blockers   []StopBlocker
 	Blocked    int           // number of all blockers; 0 = the node may be stopped
-	ReadOnly   []StopBlocker // chains that cannot take uploads meanwhile; they do not block
-	ReadOnlys  int           // number of all of these
+	ReadOnly   []StopBlocker // chains that cannot take uploads while the node is down; they do not block the stop
+	ReadOnlys  int           // number of such chains, including those that ReadOnly omits
 	VotersLeft int           // voters that are alive and not in maintenance, without the node
 }
 
@@ -80,10 +80,12 @@ func (v *View) CanStop(node NodeID, voters []NodeID) StopCheck {
 	return s
 }
 
-// CanStopService is [View.CanStop], and then also requires that another node can take over each
-// chain that the node owns or would have to take over, with a service that passes its health check if that
-// of the node does. The state machine does not check this, because it must decide as the first builds of
-// its feature level did.
+// CanStopService is [View.CanStop] with a check of ownership. Each chain that relies on the node as its
+// present or next owner needs another node that can take it over. If the stopping node's service passes its
+// health check, the other node's service must pass too.
+//
+// The state machine does not make this extra check, because all builds must apply an entry in the same way at
+// a given feature level, and the first builds lacked the check.
 func (v *View) CanStopService(node NodeID, voters []NodeID, down ServiceDown) StopCheck {
 	s := v.CanStop(node, voters)
 	if !s.OK() {
@@ -92,7 +94,7 @@ func (v *View) CanStopService(node NodeID, voters []NodeID, down ServiceDown) St
 		}
 		return s
 	}
-	fails := func(id NodeID) bool { return v.Node(id).Condition(ConditionService) != nil }
+	failsHealthCheck := func(id NodeID) bool { return v.Node(id).Condition(ConditionService) != nil }
 	v.chainsRelyingOn(node, down, func(c *Chain) {
 		id := c.ID
 		takesOver := func(h Holder) bool {
@@ -102,15 +104,16 @@ func (v *View) CanStopService(node NodeID, voters []NodeID, down ServiceDown) St
 		switch {
 		case !slices.ContainsFunc(c.Holders, takesOver):
 			s.block(id, Refuse(NoOwner, "chain %s would have no owner: no other node with a live copy runs a service", id))
-		case !fails(node) && !slices.ContainsFunc(c.Holders, func(h Holder) bool { return takesOver(h) && !fails(h.Node) }):
+		case !failsHealthCheck(node) && !slices.ContainsFunc(c.Holders, func(h Holder) bool { return takesOver(h) && !failsHealthCheck(h.Node) }):
 			s.block(id, Refuse(NoOwner, "chain %s would have no working owner: the other services with a live copy fail their health check", id))
 		}
 	})
 	return s
 }
 
-// chainsRelyingOn visits the chains that a node owns, and those without acks that it could own and whose
-// owner is gone or in maintenance.
+// chainsRelyingOn visits the chains that the node owns. It also visits the chains that the node may have to
+// take over, because their owner is missing, not alive or in maintenance. That second group excludes
+// databases.
 func (v *View) chainsRelyingOn(node NodeID, down ServiceDown, visit func(*Chain)) {
 	if !v.NodesOwn() {
 		return
@@ -139,27 +142,27 @@ func (v *View) chainsRelyingOn(node NodeID, down ServiceDown, visit func(*Chain)
 
 // checkVoters requires that a majority of the voters is left if the node is one of them.
 func (s *StopCheck) checkVoters(v *View, node NodeID, voters []NodeID) {
-	votes := false
+	isVoter := false
 	for _, id := range voters {
 		n := v.Node(id)
 		if id == node {
-			votes = true
+			isVoter = true
 		} else if n != nil && n.State == NodeAlive && !n.Absent() {
 			s.VotersLeft++
 		}
 	}
-	if need := len(voters)/2 + 1; votes && s.VotersLeft < need {
+	if need := len(voters)/2 + 1; isVoter && s.VotersLeft < need {
 		s.block("", Refuse(NoQuorum, "%d of %d voters would be left, and %d are needed to change anything", s.VotersLeft, len(voters), need))
 	}
 }
 
-// checkChain requires that enough other copies of c are live. h is the copy on the node. It
-// counts even if it is not live yet, since the chain may be waiting for it.
+// checkChain records a blocker if the chain has too few live copies besides h, the copy on the stopping node.
+// The check applies even if h is not live yet, since the chain may be waiting for that copy.
 func (s *StopCheck) checkChain(v *View, c *Chain, h *Holder) {
 	if h.Phase == Dropping || h.Lost {
 		return
 	}
-	left, floor := v.liveWithout(c, h.Node), c.StopFloor()
+	left, floor := v.liveCountWithout(c, h.Node), c.StopFloor()
 	switch {
 	case left == 0 && c.Spec.Desired == 1:
 		s.block(c.ID, Refuse(LastCopy, "chain %s would be unreadable: its only copy is here", c.ID))

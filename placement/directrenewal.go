@@ -6,7 +6,9 @@ import (
 	"github.com/holdfast-cluster/holdfast/internal/feature"
 )
 
-// This file has the rules for chains with acks that serve without the leader (docs/internals/rules.md#r11).
+// This file has the rules for databases with on_silence: continue (docs/internals/rules.md#r11). While the
+// leader is unreachable, the replicas of such a database renew the primary's lease. That is called a direct
+// renewal.
 
 // ContinuingLevel is the feature level of [Spec].OnSilence.
 const ContinuingLevel = feature.Continuing
@@ -30,24 +32,29 @@ func (s *Spec) Continues() bool {
 	return s.OnSilence == SilenceContinue && s.Acks != nil && *s.Acks > 0
 }
 
-// MayContinue reports whether the present or last primary of a chain with that spec may get direct renewals.
-// r may be nil.
+// MayContinue reports whether replicas may renew the lease of the database's present or last primary. r may be
+// nil.
 func (r *Replication) MayContinue(s *Spec) bool {
 	return r != nil && (r.DirectTTL > 0 || (r.Doubted && s.Continues()))
 }
 
-// isQuiet reports whether the copy with the standing s, which may be nil, keeps no ended token alive.
-func (r *Replication) isQuiet(s *Standing) bool { return s != nil && s.Sealed >= r.Seal && !s.Renewing }
-
-// primaryHasSealed reports whether the last primary has stopped, so that renewals of its lease do not matter.
-// A copy without a position may be on another machine that has taken its name.
-func (r *Replication) primaryHasSealed(chain ChainID, standings Standings) bool {
-	s := standings.Of(chain, r.Primary)
-	return !r.Doubted && r.isQuiet(s) && s.Position != nil
+// hasStoppedRenewing reports whether a status report shows that the copy has sealed, and that every lease renewal it gave
+// to a former primary has expired. s may be nil.
+func (r *Replication) hasStoppedRenewing(s *Standing) bool {
+	return s != nil && s.Sealed >= r.Seal && !s.Renewing
 }
 
-// MayStillServe returns the nodes that may keep the last primary of the vacant chain c serving, sorted. It
-// returns none if too few are left for a primary with its replicas.
+// primaryHasSealed reports whether the last primary has stopped, so that renewals of its lease no longer
+// matter. Its report must have a position. A report without one may come from an empty machine that has taken
+// the node's name, while the real primary still runs.
+func (r *Replication) primaryHasSealed(chain ChainID, standings Standings) bool {
+	s := standings.Of(chain, r.Primary)
+	return !r.Doubted && r.hasStoppedRenewing(s) && s.Position != nil
+}
+
+// MayStillServe returns the nodes that may still run a database's last primary, or renew its lease, although
+// the state lists no primary. The result is sorted. It is nil if those nodes are too few for a primary and
+// Acks replicas.
 func (v *View) MayStillServe(c *Chain, standings Standings) []NodeID {
 	r := v.Replication(c.ID)
 	if !r.MayContinue(c.Spec) {
@@ -67,7 +74,7 @@ func (v *View) MayStillServe(c *Chain, standings Standings) []NodeID {
 	nodes = slices.DeleteFunc(nodes, func(id NodeID) bool {
 		n := v.Node(id)
 		hasNoCopy := r.Doubted && n != nil && n.State == NodeAlive && n.Inventoried && c.Holder(id) == nil
-		return hasNoCopy || r.isQuiet(standings.Of(c.ID, id))
+		return hasNoCopy || r.hasStoppedRenewing(standings.Of(c.ID, id))
 	})
 	if len(nodes) <= r.Acks || (!r.Doubted && !slices.Contains(nodes, r.Primary)) {
 		return nil

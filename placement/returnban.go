@@ -8,11 +8,13 @@ import (
 	"github.com/holdfast-cluster/holdfast/internal/feature"
 )
 
-// After balance has moved a copy off a node, it may not return the copy for ReturnCooldowns
-// cooldowns by default: a load that comes and goes would drive it away again. The ban doubles
-// each time that happens, up to ReturnDoublings times. Otherwise two chains would move forever
-// if one wants to be with the other, and the other apart. A cooldown below ReturnUnit
-// counts as ReturnUnit.
+// After the rebalancer has moved a copy off a node, a return ban keeps it from moving the copy back, by
+// default for ReturnCooldowns cooldowns. Without the ban, a load that comes and goes on node A would send the
+// copy to node B and back again and again.
+//
+// The ban doubles each time the copy returns and has to leave again, up to ReturnDoublings times. Otherwise
+// two chains would chase each other at a steady rate if one wants to share a node and the other wants to be
+// apart. A cooldown below ReturnUnit counts as ReturnUnit.
 const (
 	ReturnCooldowns = 10
 	ReturnDoublings = 8
@@ -71,22 +73,22 @@ type ReturnBan struct {
 	Again uint8 // how often the copy had left Node and returned before
 }
 
-// ReturnsUntil returns when balance may move the copy of c on from back to node. It returns
-// [Never] if there is no ban, or an operator has changed the node's weight or eligibility
-// since.
+// ReturnsUntil returns the end of the return ban that keeps a copy from moving back to node. from is the
+// copy's present holder. It returns [Never] if there is no such ban, or if an operator has changed the node's
+// weight or eligibility since the ban began.
 func (v *View) ReturnsUntil(c *Chain, from, node NodeID) Time {
-	for _, d := range c.ReturnBans {
-		if d.Node != node || d.Copy != from {
+	for _, ban := range c.ReturnBans {
+		if ban.Node != node || ban.Copy != from {
 			continue
 		}
-		if n := v.Node(node); n == nil || n.OperatorChangedAt <= d.At {
-			return v.returnable(c, d)
+		if n := v.Node(node); n == nil || n.OperatorChangedAt <= ban.At {
+			return v.banEnd(c, ban)
 		}
 	}
 	return Never
 }
 
-// MayReturn checks whether a ban stops balance from moving the copy of c on from to node.
+// MayReturn refuses a balance move back to node while a return ban applies. from is the copy's present holder.
 func (v *View) MayReturn(c *Chain, from, node NodeID) Verdict {
 	if until := v.ReturnsUntil(c, from, node); v.Now < until {
 		return Refuse(Cooling, "balance took this copy of chain %s off node %s and does not bring it back for another %v", c.ID, node, until.Sub(v.Now))
@@ -94,50 +96,52 @@ func (v *View) MayReturn(c *Chain, from, node NodeID) Verdict {
 	return Verdict{}
 }
 
-// BanReturn records that balance moves the copy of c on from to another node now. It keeps
-// the copy's other bans and removes expired ones.
+// BanReturn adds a return ban to the chain for a balance move between the two nodes. The copy's earlier bans
+// follow it to the target, and records that are no longer needed are removed.
 func (v *View) BanReturn(c *Chain, from, to NodeID) {
 	list := make([]ReturnBan, 0, len(c.ReturnBans)+1)
-	add := func(d ReturnBan) {
-		i := slices.IndexFunc(list, func(x ReturnBan) bool { return x.Node == d.Node && x.Copy == d.Copy })
+	add := func(ban ReturnBan) {
+		i := slices.IndexFunc(list, func(x ReturnBan) bool { return x.Node == ban.Node && x.Copy == ban.Copy })
 		if i < 0 {
-			list = append(list, d)
+			list = append(list, ban)
 		} else {
-			list[i].At, list[i].Again = max(list[i].At, d.At), max(list[i].Again, d.Again)
+			list[i].At, list[i].Again = max(list[i].At, ban.At), max(list[i].Again, ban.Again)
 		}
 	}
 	remembered := max(v.Config.ReturnBanCooldowns.Cooldowns(), ReturnCooldowns)
-	left := ReturnBan{from, to, v.Now, 0}
-	for _, d := range c.ReturnBans {
-		held := c.Holder(d.Copy) != nil || (c.Spec.Pool != "" && d.Copy == from)
-		gone := d.Copy != to && !held
-		if gone || v.Now >= d.At.Add(4*v.banDuration(c, d, remembered)) {
+	newBan := ReturnBan{from, to, v.Now, 0}
+	for _, ban := range c.ReturnBans {
+		held := c.Holder(ban.Copy) != nil || (c.Spec.Pool != "" && ban.Copy == from)
+		gone := ban.Copy != to && !held
+		if gone || v.Now >= ban.At.Add(4*v.banDuration(c, ban, remembered)) {
 			continue
 		}
-		add(d)
+		add(ban)
 		switch {
-		case d.Copy != from:
-		case d.Node == from:
-			left.Again = min(d.Again+1, ReturnDoublings)
-		case d.Node == to:
-			add(ReturnBan{to, to, v.Now, d.Again})
+		case ban.Copy != from:
+		case ban.Node == from:
+			newBan.Again = min(ban.Again+1, ReturnDoublings)
+		case ban.Node == to:
+			add(ReturnBan{to, to, v.Now, ban.Again})
 		default:
-			add(ReturnBan{d.Node, to, d.At, d.Again})
+			add(ReturnBan{ban.Node, to, ban.At, ban.Again})
 		}
 	}
-	add(left)
+	add(newBan)
 	c.ReturnBans = list
 }
 
-func (v *View) returnable(c *Chain, d ReturnBan) Time {
-	return d.At.Add(v.banDuration(c, d, v.Config.ReturnBanCooldowns.Cooldowns()))
+func (v *View) banEnd(c *Chain, ban ReturnBan) Time {
+	return ban.At.Add(v.banDuration(c, ban, v.Config.ReturnBanCooldowns.Cooldowns()))
 }
 
-// banDuration returns how long a ban lasts. Its record is kept four times as long, so that
-// a returned copy that leaves again is recognized. A short ban does not shorten that: swaps
-// rely on the records to come to an end.
-func (v *View) banDuration(c *Chain, d ReturnBan, cooldowns int) time.Duration {
+// banDuration returns how long a ban lasts, if a first ban lasts that many cooldowns.
+//
+// BanReturn keeps the record of a ban four times as long, to recognize a copy that returns and leaves again.
+// For that it uses at least the default length, even if the configured ban is shorter, because the scheduler
+// relies on the records to stop swapping copies.
+func (v *View) banDuration(c *Chain, ban ReturnBan, cooldowns int) time.Duration {
 	const longest = ReturnCooldowns * DurationMax // more would overflow
 	first := time.Duration(cooldowns) * max(v.cooldownOf(c.Spec), ReturnUnit)
-	return min(first, longest>>d.Again) << d.Again
+	return min(first, longest>>ban.Again) << ban.Again
 }

@@ -1,0 +1,20 @@
+package placement
+
+// Losses is the leader's record of the workers of a pool that have lost their leases
+// (docs/internals/rules.md#w22). It is used only for findings, never to move a chain. It is immutable.
+type Losses struct {
+	Lapsing int     // workers that run, but keep losing their leases
+	Lapses  []Lapse // details of some lapsing workers, the most recent first
+
+	Missing      int      // workers that have neither returned after an outage, nor been replaced
+	MissingNames []string // some names that have not returned; a worker with another name may have replaced one
+	MissingSince Time     // when the last session of a missing worker expired
+}
+
+// Lapse counts how often a worker has lost its lease while its process was still running.
+type Lapse struct {
+	Session Incarnation // the worker's latest session, which may have ended
+	Name    string
+	Count   int
+	Last    Time
+}

@@ -74,9 +74,9 @@ func (m *Mux) handshake(raw net.Conn) (net.Conn, hello, *listener, error) {
 	own := m.identity()
 	h, err := readHello(conn)
 	if err != nil {
-		return fail(m.sendRefusal(conn, own, hello{}, unreadable(own, err), err))
+		return fail(m.sendRefusal(conn, own, hello{}, refuseBadHello(own, err), err))
 	}
-	m.heard(own, h.from, h.at)
+	m.notifyPeerAddress(own, h.from, h.at)
 	slot, refused := m.admit(own, h)
 	if refused != nil {
 		return fail(m.sendRefusal(conn, own, h, refused, refused))
@@ -89,7 +89,7 @@ func (m *Mux) handshake(raw net.Conn) (net.Conn, hello, *listener, error) {
 	if err == nil {
 		err = raw.SetDeadline(time.Time{})
 	}
-	if err == nil && !m.describe(raw, stream{kind: h.kind}) {
+	if err == nil && !m.updateStream(raw, stream{kind: h.kind}) {
 		err = net.ErrClosed
 	}
 	if err != nil {
@@ -98,8 +98,8 @@ func (m *Mux) handshake(raw net.Conn) (net.Conn, hello, *listener, error) {
 	return conn, h, slot, nil
 }
 
-// describe updates the record of a stream. It returns false if the stream has been closed.
-func (m *Mux) describe(raw net.Conn, s stream) bool {
+// updateStream updates the record of a stream. It returns false if the stream has been closed.
+func (m *Mux) updateStream(raw net.Conn, s stream) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if _, ok := m.streams[raw]; !ok {
@@ -109,8 +109,8 @@ func (m *Mux) describe(raw net.Conn, s stream) bool {
 	return true
 }
 
-// unreadable returns the refusal of an invalid hello.
-func unreadable(own Identity, err error) *Refused {
+// refuseBadHello returns the refusal to send for a hello message that could not be read.
+func refuseBadHello(own Identity, err error) *Refused {
 	if ve, ok := errors.AsType[*versionError](err); ok {
 		return refuse(CodeBadVersion, "node %q uses version %d of the node protocol, not %d: run compatible releases",
 			own.Node, version, ve.got)
@@ -122,7 +122,7 @@ func unreadable(own Identity, err error) *Refused {
 func (m *Mux) sendRefusal(conn net.Conn, own Identity, h hello, refused *Refused, cause error) error {
 	b, err := reply{refused: refused, from: own, at: m.AdvertiseAddr()}.encode()
 	if errors.Is(cause, errHTTP) {
-		b = httpAnswer()
+		b = wrongPortResponse()
 	}
 	if err == nil {
 		_, _ = conn.Write(b) // the peer may be gone
@@ -139,7 +139,7 @@ func (m *Mux) admit(own Identity, h hello) (*listener, *Refused) {
 	if r := m.cfg.Vet(h.from); r != nil {
 		return nil, r
 	}
-	if r := check(own, h.from); r != nil {
+	if r := checkPeer(own, h.from); r != nil {
 		return nil, r
 	}
 	if r := m.checkTarget(own, h); r != nil {

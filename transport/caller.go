@@ -10,15 +10,15 @@ import (
 
 // Limits of the streams that a Caller keeps.
 const (
-	callerIdle = rpcReadTimeout / 2 // closed before the other side gives up waiting for a call
-	// A node that accepts no connections any more, or has new certificates, is noticed
-	// when its stream is replaced after this many calls, and this time.
-	callerCalls = 10
-	callerAge   = time.Second
+	callerIdleTimeout = rpcReadTimeout / 2 // an idle stream is closed before the server stops waiting for a call
+	// A stream is replaced once it has carried redialAfterCalls calls and is redialAfterAge old. Only a new dial reveals
+	// that the peer no longer accepts connections, or has new certificates.
+	redialAfterCalls = 10
+	redialAfterAge   = time.Second
 )
 
-// Caller calls the same nodes again and again, as [CallTarget] does, but keeps a stream to each.
-// If a kept stream fails, it repeats the call on a new one, so calls must be idempotent.
+// Caller makes calls as [CallTarget] does, but keeps one stream to each target for reuse. If a reused stream
+// fails, Caller repeats the call on a new stream, so calls must be idempotent.
 type Caller struct {
 	mux  *Mux
 	mu   sync.Mutex
@@ -28,7 +28,7 @@ type Caller struct {
 type keptStream struct {
 	conn   *Conn
 	dialed time.Time
-	calls  int         // answered so far
+	calls  int         // calls made on this stream so far
 	idle   *time.Timer // closes the stream
 }
 
@@ -69,19 +69,19 @@ func (c *Caller) call(ctx context.Context, to Target, method string, body []byte
 func (c *Caller) exchange(ctx context.Context, s *keptStream, to Target, method string, body []byte) ([]byte, error) {
 	answer, err := exchange(ctx, s.conn, to.Address, method, body)
 	s.calls++
-	worn := s.calls >= callerCalls && time.Since(s.dialed) >= callerAge
-	if err != nil || ctx.Err() != nil || worn {
+	needsRedial := s.calls >= redialAfterCalls && time.Since(s.dialed) >= redialAfterAge
+	if err != nil || ctx.Err() != nil || needsRedial {
 		s.conn.Close()
 		return answer, err
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.kept[to] != nil { // that of a concurrent call
+	if c.kept[to] != nil { // a concurrent call has already stored its stream
 		s.conn.Close()
 		return answer, nil
 	}
 	c.kept[to] = s
-	s.idle = time.AfterFunc(callerIdle, func() { c.drop(to, s) })
+	s.idle = time.AfterFunc(callerIdleTimeout, func() { c.drop(to, s) })
 	return answer, nil
 }
 
@@ -91,7 +91,7 @@ func (c *Caller) take(to Target) *keptStream {
 	defer c.mu.Unlock()
 	s := c.kept[to]
 	if s != nil {
-		s.idle.Stop() // if it is too late, drop finds that the stream is no longer idle
+		s.idle.Stop() // if the timer has already fired, drop sees that the stream is no longer idle
 		delete(c.kept, to)
 	}
 	return s

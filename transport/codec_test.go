@@ -61,7 +61,7 @@ func TestHandshakeRoundTrip(t *testing.T) {
 	h := hello{kind: KindPull, from: alice, at: "10.0.0.1:7400", to: "i-2"}
 	b := must(h.encode())
 	longer := append(append([]byte{}, b...), 3, 'n', 'e', 'w')
-	longer[frameLen-1] += 4
+	longer[headerLen-1] += 4
 	for _, in := range [][]byte{b, longer} {
 		r := bytes.NewReader(append(in, "the protocol"...))
 		got, err := readHello(r)

@@ -16,7 +16,7 @@ func (m *Mux) DialTarget(ctx context.Context, kind Kind, to Target) (*Conn, erro
 	ctx, cancel := context.WithTimeout(ctx, m.cfg.Timeout)
 	defer cancel()
 	defer context.AfterFunc(m.done, cancel)()
-	defer m.trackDial(&dialing{to, cancel})()
+	defer m.trackDial(&pendingDial{to, cancel})()
 	c, err := m.dial(ctx, kind, to)
 	m.countRejection(err)
 	switch {
@@ -30,14 +30,14 @@ func (m *Mux) DialTarget(ctx context.Context, kind Kind, to Target) (*Conn, erro
 	return nil, fmt.Errorf("%s stream to %s: %w", kind, to.Address, err)
 }
 
-// dialing is a dial in progress.
-type dialing struct {
+// pendingDial is a dial in progress.
+type pendingDial struct {
 	to     Target
 	cancel context.CancelFunc
 }
 
 // trackDial records a dial until done is called.
-func (m *Mux) trackDial(d *dialing) (done func()) {
+func (m *Mux) trackDial(d *pendingDial) (done func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.dials[d] = true
@@ -90,7 +90,7 @@ func (m *Mux) dial(ctx context.Context, kind Kind, to Target) (*Conn, error) {
 	if !stop() {
 		err = fmt.Errorf("no answer to the handshake: %w", ctx.Err())
 	}
-	if err == nil && !to.anyone && !m.describe(raw, stream{kind, peer.Instance, peer.Process}) {
+	if err == nil && !to.anyone && !m.updateStream(raw, stream{kind, peer.Instance, peer.Process}) {
 		err = net.ErrClosed
 	}
 	if err != nil {
@@ -123,7 +123,7 @@ func (m *Mux) clientHandshake(raw net.Conn, kind Kind, to Target) (net.Conn, Ide
 	if err != nil {
 		return fail(err)
 	}
-	m.heard(own, rep.from, rep.at)
+	m.notifyPeerAddress(own, rep.from, rep.at)
 	if rep.refused != nil {
 		m.cfg.OnDialRefused(rep.refused)
 	}
@@ -131,17 +131,17 @@ func (m *Mux) clientHandshake(raw net.Conn, kind Kind, to Target) (net.Conn, Ide
 		return fail(err)
 	}
 	// The acceptor should already have checked this.
-	if r := check(own, rep.from); r != nil {
+	if r := checkPeer(own, rep.from); r != nil {
 		return fail(r)
 	}
 	m.cfg.OnStream(Met{Conn: raw, Advertised: rep.at})
 	return conn, rep.from, nil
 }
 
-// heard passes on the address that a peer has advertised, unless it belongs to another cluster.
-// A founder may not know the cluster id yet.
-func (m *Mux) heard(own, peer Identity, addr string) {
-	if addr != "" && check(own, peer) == nil {
+// notifyPeerAddress passes a peer's advertised address to Config.OnPeer, unless the peer belongs to another cluster. A
+// peer without a cluster id is accepted, because a bootstrap server may not know the id yet.
+func (m *Mux) notifyPeerAddress(own, peer Identity, addr string) {
+	if addr != "" && checkPeer(own, peer) == nil {
 		m.cfg.OnPeer(peer, addr)
 	}
 }

@@ -1,8 +1,8 @@
-// Package transport carries Raft, gossip, calls and content between nodes. A node has one port: a
-// TCP listener and a UDP socket on the same address. Each TCP stream starts with a short handshake
-// that contains the protocol (raft, gossip, rpc, http or pull) and the identity of the dialing
-// node. The other node answers with its own identity, or with a code and a line that say why it
-// refuses the stream.
+// Package transport is a part of a Holdfast node: it carries Raft, gossip, calls and content between
+// nodes. A node has one port: a TCP listener and a UDP socket on the same address. Each TCP stream
+// starts with a short handshake that contains the protocol (raft, gossip, rpc, http or pull) and the
+// identity of the dialing node. The other node answers with its own identity, or with a code and a
+// line that say why it refuses the stream.
 //
 // A stream is dialed to a [Target], and fails unless that instance answers. Functions that
 // take only an address reach whichever node is there, which suits only joining and gossip.
@@ -18,5 +18,5 @@
 // Network is the machine's network or, in tests, a simulated one that follows the fake
 // clock of testing/synctest.
 //
-// This package is a part of a node. To run a node in your program, use package agent.
+// To run a node in your program, use package agent.
 package transport

@@ -13,8 +13,8 @@ import (
 // Limits of HTTP over the node port.
 const (
 	httpIdlePerHost    = 256 // one per concurrent forwarded request
-	httpIdle           = 512
-	httpIdleTimeout    = callerIdle // short, because a firewall may drop an idle stream without a reset
+	httpIdleMax        = 512
+	httpIdleTimeout    = callerIdleTimeout // short, because a firewall may drop an idle stream without a reset
 	httpHeaderBytesMax = 64 << 10
 )
 
@@ -26,8 +26,8 @@ func ForNode(ctx context.Context, node string) context.Context {
 	return context.WithValue(ctx, nodeKey{}, node)
 }
 
-// NodeTransport sends HTTP/1.1 requests to the node port in their URL, such as
-// http://10.0.0.1:7400/path. It keeps connections by instance.
+// NodeTransport sends HTTP/1.1 requests to the node port in their URL, such as http://10.0.0.1:7400/path. It
+// pools connections by [Target], so a request for one instance never reuses a connection to another.
 type NodeTransport struct {
 	streams  *http.Transport
 	instance func(node, addr string) string
@@ -63,7 +63,8 @@ func (t *NodeTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 // CloseIdleConnections closes the streams that are kept for later requests.
 func (t *NodeTransport) CloseIdleConnections() { t.streams.CloseIdleConnections() }
 
-// hostOfTarget encodes a target as host and port, because net/http keeps connections by those.
+// hostOfTarget encodes a target as a made-up host and port, because net/http pools connections by host and
+// port.
 func hostOfTarget(t Target) string { return fmt.Sprintf("%x.%x.%t:1", t.Instance, t.Address, t.anyone) }
 
 // targetOfHost reverses hostOfTarget.
@@ -84,7 +85,7 @@ func (m *Mux) httpTransport(kind Kind, target func(host string) Target) *http.Tr
 			return m.DialTarget(ctx, kind, target(host))
 		},
 		DisableCompression:     true,
-		MaxIdleConns:           httpIdle,
+		MaxIdleConns:           httpIdleMax,
 		MaxIdleConnsPerHost:    httpIdlePerHost,
 		IdleConnTimeout:        httpIdleTimeout,
 		ExpectContinueTimeout:  time.Second,

@@ -18,16 +18,17 @@ type Protocol int
 
 // The results of [Identify].
 const (
-	ProtocolUnknown Protocol = iota // the port says nothing
+	ProtocolUnknown Protocol = iota // the port gives no answer
 	ProtocolNode                    // a node port without TLS
 	ProtocolNodeTLS                 // a node port with TLS
 	ProtocolHTTP                    // HTTP or HTTPS
 	ProtocolOther
 )
 
-// Identify returns what the port at addr speaks, after a stream to it has failed with cause. That alone
-// seldom tells: an HTTP server waits for the end of the line, and a TLS server hangs up. So it sends an
-// HTTP request, which HTTPS servers also answer, and then a TLS hello.
+// Identify finds out which protocol the port at addr speaks, after a stream to it has failed with the error
+// cause. The error alone seldom tells: given a node's handshake, an HTTP server waits for the end of the line,
+// and a TLS server hangs up. So Identify sends an HTTP request, which HTTPS servers also answer, and then a
+// TLS hello.
 func Identify(ctx context.Context, network Network, addr string, cause error) Protocol {
 	var answer []byte
 	withConn(ctx, network, addr, func(conn net.Conn) {
@@ -35,7 +36,7 @@ func Identify(ctx context.Context, network Network, addr string, cause error) Pr
 		answer, _ = io.ReadAll(io.LimitReader(conn, bodyMax))
 	})
 	switch {
-	case bytes.Equal(answer, httpAnswer()):
+	case bytes.Equal(answer, wrongPortResponse()):
 		return ProtocolNode
 	case bytes.HasPrefix(answer, []byte("HTTP/")):
 		return ProtocolHTTP
@@ -43,26 +44,27 @@ func Identify(ctx context.Context, network Network, addr string, cause error) Pr
 		return ProtocolOther
 	}
 	withConn(ctx, network, addr, func(conn net.Conn) {
-		// Nothing is trusted, so the handshake ends with an error that has the certificate.
+		// No CA is trusted, so the handshake fails with an error that contains the server's certificate.
 		config := &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: x509.NewCertPool(), ServerName: "holdfast"}
 		cause = tls.Client(conn, config).HandshakeContext(ctx)
 	})
-	shown, ok := errors.AsType[*tls.CertificateVerificationError](cause)
+	certErr, ok := errors.AsType[*tls.CertificateVerificationError](cause)
 	switch {
-	case !ok || len(shown.UnverifiedCertificates) == 0:
+	case !ok || len(certErr.UnverifiedCertificates) == 0:
 		return ProtocolUnknown
-	case slices.ContainsFunc(shown.UnverifiedCertificates[0].DNSNames, isNodeName):
+	case slices.ContainsFunc(certErr.UnverifiedCertificates[0].DNSNames, isNodeName):
 		return ProtocolNodeTLS
 	}
 	return ProtocolOther
 }
 
-// isNodeName reports whether a name in a certificate is that of the nodes of some cluster.
+// isNodeName reports whether a DNS name from a certificate has the form that nodes use: node.CLUSTER.holdfast.
 func isNodeName(name string) bool {
 	return strings.HasPrefix(name, "node.") && strings.HasSuffix(name, ".holdfast")
 }
 
-// withConn calls use with a connection to addr that ends with ctx, unless it cannot connect.
+// withConn dials addr and passes the connection to the callback. I/O on the connection fails once ctx ends. If
+// the dial fails, withConn does nothing.
 func withConn(ctx context.Context, network Network, addr string, use func(net.Conn)) {
 	conn, err := network.Dial(ctx, addr)
 	if err != nil {

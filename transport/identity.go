@@ -75,8 +75,8 @@ func refuse(code, format string, args ...any) *Refused {
 	return &Refused{Code: code, Detail: fmt.Sprintf(format, args...)}
 }
 
-// check returns why two nodes must not communicate, or nil. Both ends call it.
-func check(own, peer Identity) *Refused {
+// checkPeer returns why two nodes must not communicate, or nil. Both ends call it.
+func checkPeer(own, peer Identity) *Refused {
 	switch {
 	case own.ClusterName != peer.ClusterName:
 		return refuse(CodeWrongClusterName, "node %q belongs to cluster %q, not %q: check --join and --cluster",
@@ -106,5 +106,5 @@ func oneLine(s string) string {
 	return s
 }
 
-// printable reports whether oneLine would not change s.
-func printable(s string) bool { return s == oneLine(s) }
+// isPrintable reports whether oneLine would not change s.
+func isPrintable(s string) bool { return s == oneLine(s) }

@@ -37,7 +37,7 @@ type listener struct {
 	closed chan struct{} // closed while mu is held
 
 	mu       sync.Mutex
-	reserved int // reserved and used places
+	reserved int // places in queue that are filled, or promised to a handshake
 }
 
 func (l *listener) isClosed() bool {
@@ -119,13 +119,13 @@ func (l *listener) Close() error {
 }
 
 // Addr returns the address that the Mux advertises.
-func (l *listener) Addr() net.Addr { return advertised(l.mux.AdvertiseAddr()) }
+func (l *listener) Addr() net.Addr { return advertisedAddr(l.mux.AdvertiseAddr()) }
 
-// advertised is an address, possibly with a host name.
-type advertised string
+// advertisedAddr is an address, possibly with a host name.
+type advertisedAddr string
 
 // Network returns "tcp".
-func (advertised) Network() string { return "tcp" }
+func (advertisedAddr) Network() string { return "tcp" }
 
 // String returns "host:port".
-func (a advertised) String() string { return string(a) }
+func (a advertisedAddr) String() string { return string(a) }

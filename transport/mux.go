@@ -61,9 +61,9 @@ type Config struct {
 	OnPeer func(peer Identity, addr string)
 	// OnStream is called after each handshake with a node of the same cluster. Optional.
 	OnStream func(Met)
-	// Contested reports whether peers may take this node's address for that of another node.
-	// Then raft and pull streams are refused unless they name their target, which those of
-	// older releases do not. Default: never.
+	// Contested reports whether this node's address may have belonged to another node, so that peers may dial it
+	// by mistake. While it returns true, Raft and pull streams are refused unless they name the instance that they
+	// are meant for. Older releases name none. Default: never.
 	Contested func() bool
 	// Wrap adds TLS. Default: plain text.
 	Wrap Wrap
@@ -115,7 +115,7 @@ func (c *Config) validate() error {
 		return fmt.Errorf("listen address %q is not host:port: %w", c.Listen, err)
 	}
 	if c.Advertise == "" {
-		if unspecified(host) {
+		if isUnspecifiedHost(host) {
 			return fmt.Errorf("listen address %q is not an address that others can reach: set the advertise address", c.Listen)
 		}
 		return nil
@@ -124,13 +124,13 @@ func (c *Config) validate() error {
 	if err != nil {
 		return fmt.Errorf("advertise address %q is not host:port: %w", c.Advertise, err)
 	}
-	if unspecified(host) {
+	if isUnspecifiedHost(host) {
 		return fmt.Errorf("advertise address %q is not an address that others can reach: use a host name or IP address", c.Advertise)
 	}
 	return nil
 }
 
-func unspecified(host string) bool {
+func isUnspecifiedHost(host string) bool {
 	ip, err := netip.ParseAddr(host)
 	return host == "" || err == nil && ip.IsUnspecified()
 }
@@ -142,7 +142,7 @@ type Mux struct {
 	process string
 	done    context.Context // canceled by Close
 	end     context.CancelFunc
-	running sync.WaitGroup // handshakes
+	running sync.WaitGroup // the goroutines that run incoming handshakes
 
 	rejections atomic.Uint64
 
@@ -153,7 +153,7 @@ type Mux struct {
 	started   bool
 	listeners map[Kind]*listener
 	streams   map[net.Conn]stream // open streams by their network connection
-	dials     map[*dialing]bool
+	dials     map[*pendingDial]bool
 	pending   []net.Conn // accepted with an unfinished handshake, oldest first
 }
 
@@ -169,7 +169,7 @@ func New(cfg Config) (*Mux, error) {
 		done:      done,
 		end:       end,
 		listeners: make(map[Kind]*listener),
-		dials:     make(map[*dialing]bool),
+		dials:     make(map[*pendingDial]bool),
 		streams:   make(map[net.Conn]stream),
 	}, nil
 }
@@ -224,8 +224,8 @@ func bindBoth(network Network, addr string) (net.Listener, net.PacketConn, error
 			return tcp, udp, nil
 		}
 		tcp.Close()
-		again := port == "0" && errors.Is(err, syscall.EADDRINUSE) && attempt < bindAttempts
-		if !again {
+		retry := port == "0" && errors.Is(err, syscall.EADDRINUSE) && attempt < bindAttempts
+		if !retry {
 			return nil, nil, bindError("UDP", net.JoinHostPort(host, got), err)
 		}
 	}

@@ -19,11 +19,11 @@ import (
 // Further fields are ignored, so later releases may add some. Header, code and detail must
 // never change, because they tell a node with another version why it is refused.
 const (
-	magic    = "HOLD"
-	version  = 1
-	frameLen = 8
-	fieldMax = 255
-	bodyMax  = 4096
+	magic     = "HOLD"
+	version   = 1
+	headerLen = 8
+	fieldMax  = 255
+	bodyMax   = 4096
 
 	statusAccepted = 0
 	statusRefused  = 1
@@ -36,8 +36,8 @@ var (
 	errStatus = errors.New("unknown status in the answer to the handshake")
 )
 
-// httpAnswer returns an HTTP error for API clients that use the wrong port.
-func httpAnswer() []byte {
+// wrongPortResponse returns an HTTP error for API clients that use the wrong port.
+func wrongPortResponse() []byte {
 	const problem = `{"title":"wrong port","status":400,"code":"invalid",` +
 		`"detail":"this port is for other nodes; the API has its own port, by default 7401 (--http of the agent)"}` + "\n"
 	return fmt.Appendf(nil, "HTTP/1.1 400 Bad Request\r\nContent-Type: application/problem+json\r\nContent-Length: %d\r\nConnection: close\r\n\r\n%s", len(problem), problem)
@@ -105,19 +105,19 @@ func appendMessage(tag byte, fields []string) ([]byte, error) {
 	b := append(make([]byte, 0, 256), magic...)
 	b = append(b, version, tag, 0, 0)
 	for _, f := range fields {
-		if len(f) > fieldMax || !printable(f) {
+		if len(f) > fieldMax || !isPrintable(f) {
 			return nil, fmt.Errorf("%q cannot be sent in a handshake: more than %d bytes, or not printable", f, fieldMax)
 		}
 		b = append(b, byte(len(f)))
 		b = append(b, f...)
 	}
-	binary.BigEndian.PutUint16(b[frameLen-2:], uint16(len(b)-frameLen))
+	binary.BigEndian.PutUint16(b[headerLen-2:], uint16(len(b)-headerLen))
 	return b, nil
 }
 
 // readMessage reads exactly one message.
 func readMessage(r io.Reader) (ver, tag byte, fields []string, err error) {
-	var head [frameLen]byte
+	var head [headerLen]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
 		return 0, 0, nil, fmt.Errorf("handshake not received: %w", err)
 	}
@@ -127,7 +127,7 @@ func readMessage(r io.Reader) (ver, tag byte, fields []string, err error) {
 		}
 		return 0, 0, nil, errMagic
 	}
-	n := int(binary.BigEndian.Uint16(head[frameLen-2:]))
+	n := int(binary.BigEndian.Uint16(head[headerLen-2:]))
 	if n > bodyMax {
 		return 0, 0, nil, fmt.Errorf("%w: %d bytes announced, at most %d allowed", errBody, n, bodyMax)
 	}
@@ -141,7 +141,7 @@ func readMessage(r io.Reader) (ver, tag byte, fields []string, err error) {
 			return 0, 0, nil, errBody
 		}
 		f := string(body[1 : 1+n])
-		if !printable(f) {
+		if !isPrintable(f) {
 			return 0, 0, nil, fmt.Errorf("%w: unprintable characters", errBody)
 		}
 		fields = append(fields, f)

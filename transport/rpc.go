@@ -18,7 +18,7 @@ const (
 	rpcBufferBytes = 512              // enough for all that precedes the body of a request
 	rpcReadTimeout = 10 * time.Second // to read a request
 	rpcSendTimeout = 10 * time.Second // to write an answer
-	rpcEndTimeout  = time.Second      // for both, once the server's context has ended
+	rpcEndTimeout  = time.Second      // to read or write, once the server's context has ended
 )
 
 // Codes of an RPCError from this package. Handlers define their own.
@@ -139,7 +139,7 @@ func ServeRPC(ctx context.Context, l net.Listener, handler RPCHandler) error {
 type rpcStream struct {
 	net.Conn
 	in     *bufio.Reader
-	member string // the instance of the peer, or "" for a stranger
+	member string // the peer's instance, or "" if the peer lacks this cluster's id
 }
 
 // awaitCall waits for another call on the stream, and reports whether one comes.

@@ -19,7 +19,7 @@ const (
 	rpcLargeBody       = 32 << 10 // bytes
 )
 
-// memberOf returns the instance at the other end of a stream, or "" for a stranger.
+// memberOf returns the instance at the other end of a stream, or "" if the peer lacks this cluster's id.
 func memberOf(conn net.Conn) string {
 	peer, _ := PeerOf(conn)
 	if peer.ClusterID == "" {
@@ -31,15 +31,17 @@ func memberOf(conn net.Conn) string {
 	return peer.Instance
 }
 
-// openStreams limits a number of streams. It ends the oldest one, so that silent streams cannot keep new ones out.
+// openStreams limits the number of open streams. At the limit it closes the oldest stream, so that idle
+// streams cannot keep new ones out.
 type openStreams struct {
 	max int
 
 	mu   sync.Mutex
-	ends list.List // of func(), oldest first
+	ends list.List // for each stream, the func() that closes it; oldest first
 }
 
-// add records a stream that end ends. The caller calls remove when the stream is closed.
+// add registers a stream, with a function that closes it. The caller must call remove when the stream is
+// closed.
 func (s *openStreams) add(end func()) (remove func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -87,7 +89,7 @@ func peekCall(r *bufio.Reader, member string) (class callClass, timeout time.Dur
 // callSlots limits the concurrent calls of each class.
 type callSlots struct {
 	mu      sync.Mutex
-	classes map[callClass]*classSlots // only those with calls
+	classes map[callClass]*classSlots // only the classes that have running or waiting calls
 }
 
 type classSlots struct {
@@ -97,10 +99,10 @@ type classSlots struct {
 
 // take waits for a slot. It returns nil if ctx ends or the timeout passes first.
 func (s *callSlots) take(ctx context.Context, class callClass, timeout time.Duration) (release func()) {
-	taken := s.count(class, 1)
+	taken := s.addCalls(class, 1)
 	release = func() {
 		<-taken
-		s.count(class, -1)
+		s.addCalls(class, -1)
 	}
 	select {
 	case taken <- struct{}{}:
@@ -113,12 +115,12 @@ func (s *callSlots) take(ctx context.Context, class callClass, timeout time.Dura
 	case <-time.After(timeout):
 	case <-ctx.Done():
 	}
-	s.count(class, -1)
+	s.addCalls(class, -1)
 	return nil
 }
 
-// count changes the number of calls of a class, and returns its slots.
-func (s *callSlots) count(class callClass, delta int) chan struct{} {
+// addCalls adds delta to the number of calls of a class, and returns the class's semaphore.
+func (s *callSlots) addCalls(class callClass, delta int) chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c := s.classes[class]

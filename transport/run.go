@@ -20,13 +20,13 @@ const (
 func (m *Mux) Run(ctx context.Context) error {
 	m.mu.Lock()
 	tcp := m.tcp
-	again := m.started
+	alreadyStarted := m.started
 	m.started = true
 	m.mu.Unlock()
 	if tcp == nil {
 		return errors.New("transport: Run before Bind")
 	}
-	if again {
+	if alreadyStarted {
 		return errors.New("transport: Run called twice")
 	}
 	closed := make(chan struct{})
@@ -36,7 +36,7 @@ func (m *Mux) Run(ctx context.Context) error {
 	})
 	err := m.acceptLoop(ctx, tcp)
 	if !stop() {
-		<-closed // a second Close of a socket returns before the first has released the port
+		<-closed // wait for the first shutdown: a second Close would return before the port is released
 	}
 	m.shutdown()
 	m.running.Wait()
@@ -100,9 +100,12 @@ func (m *Mux) CloseStreams(kind Kind) {
 	m.closeStreams(func(s stream) bool { return s.kind == kind })
 }
 
-// Supersede closes the streams that were dialed to other processes of a peer's instance,
-// and cancels the dials to its other addresses. If its former machine has vanished, their
-// users would otherwise wait for their timeouts.
+// Supersede closes the streams that were dialed to other processes of the peer's instance, and cancels the
+// dials to that instance at other addresses than the given one.
+//
+// Suppose that node B's machine vanishes, and B restarts elsewhere with the same data directory. Nothing
+// resets node A's connections to the old machine, so A's calls on them would otherwise wait for their
+// timeouts.
 func (m *Mux) Supersede(peer Identity, at string) {
 	m.mu.Lock()
 	for d := range m.dials {
@@ -120,11 +123,11 @@ type stream struct {
 	instance, process string // of the peer; only after the handshake of a stream to a Target
 }
 
-func (m *Mux) closeStreams(which func(stream) bool) {
+func (m *Mux) closeStreams(matches func(stream) bool) {
 	m.mu.Lock()
 	var conns []net.Conn
 	for c, s := range m.streams {
-		if which(s) {
+		if matches(s) {
 			conns = append(conns, c)
 			delete(m.streams, c)
 		}

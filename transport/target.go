@@ -5,13 +5,16 @@ import (
 	"fmt"
 )
 
-// ErrWrongInstance is wrapped by the error of a dial that has not reached the instance that it
-// was meant for, because another one answered, or because it is unknown. Nothing was sent.
+// ErrWrongInstance is wrapped by the error of a dial that did not reach the intended instance: another
+// instance answered, or the target names none. No payload was sent.
 var ErrWrongInstance = errors.New("wrong instance")
 
-// Target is the destination of a stream: an instance, and the address at which it is expected.
-// An address alone identifies nobody, because nodes may restart at each other's addresses
-// (docs/internals/rules.md#s27). Targets are comparable, and kept streams are kept by target.
+// Target is the destination of a stream: an instance, and the address at which it is expected. Targets are
+// comparable, and serve as the keys of pooled streams.
+//
+// An address alone does not identify a node, because nodes may restart at each other's addresses
+// (docs/internals/rules.md#s27). If node C restarts at node B's address, a leader that dialed by address would
+// count C's acknowledgements as B's, and could commit an entry that no majority has stored.
 type Target struct {
 	Instance string
 	Address  string
@@ -43,13 +46,14 @@ func (t Target) checkReply(rep reply) error {
 		return rep.refused
 	case wrong && rep.refused != nil && (rep.refused.Code == CodeWrongClusterName || rep.refused.Code == CodeWrongClusterID):
 		return fmt.Errorf("%w: %w", ErrWrongInstance, rep.refused)
-	case wrong: // its other refusals say nothing about the target
+	case wrong: // any other refusal came from the wrong node, and says nothing about the target
 		return fmt.Errorf("%w: node %q answers there, with instance %s instead of %s", ErrWrongInstance, rep.from.Node, rep.from.Instance, t.Instance)
 	}
 	return nil
 }
 
-// checkTarget refuses a stream that is meant for another instance, or may be.
+// checkTarget refuses a stream that is meant for another instance. While Config.Contested is true, it also
+// refuses Raft and pull streams that name no instance.
 func (m *Mux) checkTarget(own Identity, h hello) *Refused {
 	switch {
 	case h.to != "" && h.to != own.Instance:

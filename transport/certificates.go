@@ -13,7 +13,7 @@ func CertificateRejected(err error) bool {
 		return true
 	}
 	op, ok := errors.AsType[*net.OpError](err)
-	return ok && op.Op == "remote error" // an alert of the peer
+	return ok && op.Op == "remote error" // the peer sent a TLS alert
 }
 
 // Rejections returns how many streams, dialed or accepted, have failed with [CertificateRejected].

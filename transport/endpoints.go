@@ -7,14 +7,14 @@ import (
 
 // Met describes a handshake with a node of the same cluster.
 type Met struct {
-	Conn       net.Conn // only for its addresses
-	Advertised string   // by the peer; "" for older releases
+	Conn       net.Conn // use it only to read the local and remote addresses
+	Advertised string   // the peer's advertised address; "" if an older release sent none
 	Targeted   bool     // the peer has dialed this instance, not whichever node answers
 }
 
 // Ends returns the IP addresses of both ends of a stream, and whether they are on different machines.
 func Ends(conn net.Conn) (local, remote netip.Addr, elsewhere bool) {
-	here, _ := netip.ParseAddrPort(conn.LocalAddr().String()) // invalid ones are on no other machine
+	here, _ := netip.ParseAddrPort(conn.LocalAddr().String()) // if parsing fails, elsewhere is false
 	there, _ := netip.ParseAddrPort(conn.RemoteAddr().String())
 	local, remote = here.Addr().Unmap(), there.Addr().Unmap()
 	return local, remote, local.IsValid() && remote.IsValid() && !remote.IsLoopback() && !local.IsLoopback() && local != remote

@@ -8,9 +8,12 @@
 // # Run a node inside your program
 //
 //   - [github.com/holdfast-cluster/holdfast/agent] starts the node. Begin here.
-//   - [github.com/holdfast-cluster/holdfast/holder] has what your service implements: a Runner that
-//     makes and drops copies, and a function Own that acts for a chain while the node owns it.
-//   - [github.com/holdfast-cluster/holdfast/placement] has the types that both use: chains, nodes, ids.
+//   - [github.com/holdfast-cluster/holdfast/shard] is for a service that writes to its shards. You
+//     implement a Store; the package replicates the writes, so that a move loses none.
+//   - [github.com/holdfast-cluster/holdfast/holder] is for other services. Implement an Adapter for
+//     software that replicates itself, a Runner for data that never changes, or only the function Own
+//     if there is no local data. Do not write to a Runner's copies: a move loses those writes.
+//   - [github.com/holdfast-cluster/holdfast/placement] has the types that they share: chains, nodes, ids.
 //
 // # Rank nodes yourself
 //
@@ -21,6 +24,7 @@
 // # Test a failover
 //
 //   - [github.com/holdfast-cluster/holdfast/testcluster] runs whole clusters inside one test.
+//   - [github.com/holdfast-cluster/holdfast/shard/shardtest] tests your shard.Store, without a cluster.
 //
 // # Talk to a cluster
 //

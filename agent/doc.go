@@ -1,14 +1,19 @@
 // Package agent runs one node of a cluster inside a Go program: a [cluster.Node], the
-// HTTP API, and the runner that makes copies. "holdfast agent" is this package with
-// flags.
+// HTTP API, and the runner or adapter that manages its copies. "holdfast agent" is this
+// package with flags.
 //
-//	a, err := agent.New(agent.Config{Node: "n1", DataDir: "data", BootstrapExpect: 1, Runner: mine})
+//	a, err := agent.New(agent.Config{Node: "n1", DataDir: "data", BootstrapExpect: 1, Adapter: shards})
 //	if err == nil {
 //		err = a.Run(ctx)
 //	}
 //
-// [Config] has the settings. You can provide your own Runner; without one, the node keeps
-// content as files (package content).
+// [Config] has the settings. Which of them connect your service depends on its local data:
+//
+//   - Data that changes: set Adapter. Package shard has one for a Go service that keeps its shards in files.
+//   - Data that never changes: set Runner. A move copies the data once, and so would lose later writes.
+//   - No local data: set only Own.
+//
+// With neither an Adapter nor a Runner, the node keeps uploaded content as files.
 //
 // # Startup and shutdown
 //

@@ -1,5 +1,5 @@
-// Package content receives, replicates, commits and serves the content of chains on nodes that keep
-// content as files (package filestore).
+// Package content is a part of a Holdfast node: it receives, replicates, commits and serves the
+// content of chains on nodes that keep content as files (package filestore).
 //
 // A PUT is streamed through this node to the disks of write_copies holders concurrently, and to
 // those that have been copying one version after the other for long. Only its commit goes through
@@ -7,8 +7,9 @@
 // another node, and always returns exactly the version that the state specifies. A supply
 // sends many small contents that their chains have lost to all holders at once.
 //
-// Neither waits for a slow node, which may be this one. A transfer that is late gets a rival on
-// another holder, and the first to finish counts. The loser is the last choice for some seconds.
+// Neither a PUT nor a GET waits for a slow node, which may be this one. If a transfer is late, a second
+// one starts on another holder, and the first to finish counts. The slower holder is then the last
+// choice for some seconds.
 //
 // The package neither handles client requests nor finds the leader: package api/server
 // does, and passes a [server.Committer] with each PUT. It does not decide which nodes
@@ -19,5 +20,5 @@
 //
 // The tests of package agent cover it with whole nodes.
 //
-// This package is a part of a node. To run a node in your program, use package agent.
+// To run a node in your program, use package agent.
 package content

@@ -1,6 +1,18 @@
-// Package holder makes a node hold what the replicated state asks of it. It compares the
-// node's tasks ([placement.Tasks]) with the copies on its disk ([Copy]), and has a [Runner]
-// carry out the difference.
+// Package holder defines what your service implements to hold and own chains: an [Adapter], a [Runner]
+// or an [Own] function. Choose by the service's local data, and set your choice in agent.Config:
+//
+//   - Data that changes needs an [Adapter]. A move then waits until the new copy has every write.
+//     Package shard has an Adapter for a Go service that keeps its shards in files.
+//   - Data that never changes needs a [Runner], which makes a [Copy] for each [Assignment]. A move copies
+//     the data once and then drops the old copy, so it loses whatever was written there meanwhile.
+//   - Without local data, [Own] is enough. It acts for a chain while the node has the [Ownership], and a
+//     [Gate] admits requests only during that time. Own also works together with a Runner.
+//
+// # Inside a node
+//
+// The rest of the package is the part of a node that drives a Runner; your service does not call it. It
+// compares the node's tasks ([placement.Tasks]) with the copies on its disk, and has the Runner carry out
+// the difference.
 //
 // [Diff] is the comparison. It is a pure function. [Loop] watches the state, runs pulls and
 // drops with limits, retries and backoff, and reports the results. Each report carries the

@@ -1,5 +1,5 @@
-// Package authfile reads the file for `--auth-file`, which lists the tokens that the API accepts,
-// with their owners and roles.
+// Package authfile is a part of a Holdfast node: it reads the file for `--auth-file`, which lists the
+// tokens that the API accepts, with their owners and roles.
 //
 // The file is a list in YAML or JSON. Unknown fields are errors:
 //
@@ -16,5 +16,5 @@
 // invalid, it logs an error and keeps the previous tokens. The methods of a File are safe
 // for concurrent use.
 //
-// This package is a part of a node. To run a node in your program, use package agent.
+// To run a node in your program, use package agent.
 package authfile

@@ -1,4 +1,5 @@
-// Package supervise lets a program in any language act for the chains that a node owns.
+// Package supervise is a part of a Holdfast node: it lets a program in any language act for the chains
+// that a node owns.
 //
 // A [Desk] is the node's service ([holder.Own]) and answers the program, which asks over HTTP
 // what it owns. An answer is a promise for a few seconds, which the desk gets from the node.
@@ -17,5 +18,5 @@
 // timer of the kernel, so it holds while the agent is paused. A supervisor that was paused too gives an
 // adapter up to 2 s to confirm. Supervisors exist only on Linux.
 //
-// This package is a part of a node. To run a node in your program, use package agent.
+// To run a node in your program, use package agent.
 package supervise

@@ -1,5 +1,5 @@
-// Package server serves the HTTP API of one node: the routes under /v1, the event stream, and the
-// pages for probes, metrics and profiles.
+// Package server is a part of a Holdfast node: it serves the HTTP API of one node: the routes under
+// /v1, the event stream, and the pages for probes, metrics and profiles.
 //
 // The handlers read views of the replicated state and change it with proposed operations.
 // They get what they need of the node through small interfaces: [State], [Writer],
@@ -19,5 +19,5 @@
 // The files routes_* have the handlers, http_* what all requests share, and metrics* the collectors. The
 // others compute what several routes show.
 //
-// This package is a part of a node. To run a node in your program, use package agent.
+// To run a node in your program, use package agent.
 package server

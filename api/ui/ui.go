@@ -1,9 +1,9 @@
-// Package ui has the web page that every node serves at /ui/.
+// Package ui is a part of a Holdfast node: it has the web page that every node serves at /ui/.
 //
 // The sources are in src, in TypeScript; dist has what esbuild makes of them, which is
 // committed, so that building the program needs nothing but Go. After a change, run `make ui`.
 //
-// This package is a part of a node. To run a node in your program, use package agent.
+// To run a node in your program, use package agent.
 package ui
 
 import (

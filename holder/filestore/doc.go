@@ -1,6 +1,6 @@
-// Package filestore is the built-in holder.Runner. It keeps the content of each chain on disk,
-// copies content between nodes and verifies it, stores uploads, and regularly checks the files for
-// damage.
+// Package filestore is a part of a Holdfast node: it is the built-in holder.Runner. It keeps the
+// content of each chain on disk, copies content between nodes and verifies it, stores uploads, and
+// regularly checks the files for damage.
 //
 // # On disk
 //
@@ -49,5 +49,5 @@
 // slow drops, and concurrent writers. Others run the store under a holder.Loop in a
 // testing/synctest bubble. Config.Volume simulates a full disk.
 //
-// This package is a part of a node. To run a node in your program, use package agent.
+// To run a node in your program, use package agent.
 package filestore

@@ -38,8 +38,8 @@ func (r *Replication) MayContinue(s *Spec) bool {
 	return r != nil && (r.DirectTTL > 0 || (r.Doubted && s.Continues()))
 }
 
-// hasStoppedRenewing reports whether a status report shows that the copy has sealed, and that every lease renewal it gave
-// to a former primary has expired. s may be nil.
+// hasStoppedRenewing reports whether a status report shows that the copy has sealed, and that every lease
+// renewal it gave to a former primary has expired. s may be nil.
 func (r *Replication) hasStoppedRenewing(s *Standing) bool {
 	return s != nil && s.Sealed >= r.Seal && !s.Renewing
 }

@@ -65,8 +65,8 @@ func (d *Domains) Update(v *View) (changed bool) {
 	for _, key := range sortedKeys(d.counts) {
 		before, after := d.counts[key], d.count(key)
 		d.counts[key] = after
-		changed = changed || before.zones != after.zones || before.racks != after.racks || before.openZones != after.openZones ||
-			!maps.Equal(before.openRacks, after.openRacks)
+		changed = changed || before.zones != after.zones || before.racks != after.racks ||
+			before.openZones != after.openZones || !maps.Equal(before.openRacks, after.openRacks)
 	}
 	return changed
 }
@@ -77,7 +77,7 @@ func (d *Domains) Update(v *View) (changed bool) {
 func (d *Domains) countsFor(s *Spec) *domainCounts {
 	key := ""
 	for _, expr := range s.Require {
-		if isLocationExpression(expr) {
+		if isLocationExpr(expr) {
 			key += expr + "\x00"
 		}
 	}
@@ -87,8 +87,8 @@ func (d *Domains) countsFor(s *Spec) *domainCounts {
 	return d.counts[key]
 }
 
-// isLocationExpression reports whether an expression is about a node's zone, rack or id.
-func isLocationExpression(expr string) bool {
+// isLocationExpr reports whether an expression is about a node's zone, rack or id.
+func isLocationExpr(expr string) bool {
 	key, _, _ := splitExpression(expr)
 	return key == "zone" || key == "rack" || key == "node"
 }

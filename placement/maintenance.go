@@ -104,7 +104,8 @@ func (v *View) CanStopService(node NodeID, voters []NodeID, down ServiceDown) St
 		switch {
 		case !slices.ContainsFunc(c.Holders, takesOver):
 			s.block(id, Refuse(NoOwner, "chain %s would have no owner: no other node with a live copy runs a service", id))
-		case !failsHealthCheck(node) && !slices.ContainsFunc(c.Holders, func(h Holder) bool { return takesOver(h) && !failsHealthCheck(h.Node) }):
+		case !failsHealthCheck(node) &&
+			!slices.ContainsFunc(c.Holders, func(h Holder) bool { return takesOver(h) && !failsHealthCheck(h.Node) }):
 			s.block(id, Refuse(NoOwner, "chain %s would have no working owner: the other services with a live copy fail their health check", id))
 		}
 	})

@@ -304,7 +304,11 @@ type ownerRank struct {
 
 func (v *View) ownerRank(c *Chain, o *Owner, n *Node) ownerRank {
 	m := c.Rebalance()
-	r := ownerRank{leaves: n.Leaving() || m != nil && m.From == n.ID, impaired: n.Impaired(), ineligible: n.Eligibility != Eligible}
+	r := ownerRank{
+		leaves:     n.Leaving() || m != nil && m.From == n.ID,
+		impaired:   n.Impaired(),
+		ineligible: n.Eligibility != Eligible,
+	}
 	if b := o.BackedOff(n.ID, v.Now); b != nil {
 		r.failures = b.Failures
 	}

@@ -31,7 +31,8 @@ func (v *View) Shortfall(c *Chain) string {
 	empty.Uses = nil
 	candidates, scarce := empty.nodesWithRoom(c)
 	if scarce != "" && len(candidates) < c.Spec.Desired {
-		return fmt.Sprintf("nodes have enough %s for %d of %d copies: add larger nodes, or use less", scarce, len(candidates), c.Spec.Desired)
+		return fmt.Sprintf("nodes have enough %s for %d of %d copies: add larger nodes, or use less",
+			scarce, len(candidates), c.Spec.Desired)
 	}
 	if room := isolatedCopiesMax(c.Spec, candidates); room < min(c.Spec.Desired, len(candidates)) {
 		return fmt.Sprintf("isolation leaves room for %d of %d copies: add a node with another --%s", room, c.Spec.Desired, c.Spec.Isolate)

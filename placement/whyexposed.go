@@ -90,7 +90,7 @@ func (e Exposure) relievedBy(c *Chain, nodes []*Node, n *Node) bool {
 	if e.Contains(n) || e.Domain == IsolateZone && n.Zone == "" || e.Domain == IsolateRack && n.Rack == "" {
 		return false
 	}
-	if slices.ContainsFunc(c.Spec.Require, func(expr string) bool { return isLocationExpression(expr) && !n.Matches(expr) }) {
+	if slices.ContainsFunc(c.Spec.Require, func(expr string) bool { return isLocationExpr(expr) && !n.Matches(expr) }) {
 		return false
 	}
 	var inZone, inRack, inFullZone int

@@ -2,14 +2,14 @@ package testcluster
 
 import "fmt"
 
-// addressesMax is the highest address that a machine can have.
+// addressesMax is the highest address number; see [Cluster.Address].
 const addressesMax = 8 * subnetHosts
 
 // subnetHosts is the number of addresses that differ only in their last byte.
 const subnetHosts = 254
 
-// Address returns the number of the address that node i has, or 0 if another node has taken
-// it. At first, node i has address i.
+// Address returns the number of node i's simulated IP address, or 0 if another node has taken that address.
+// Addresses are numbered from 1, and at first node i has address i.
 func (c *Cluster) Address(i int) int {
 	c.t.Helper()
 	return int(c.member(i).address.Load())
@@ -45,7 +45,7 @@ func (c *Cluster) RestartAt(i, address int) {
 	c.restart(m)
 }
 
-// move gives a machine an address that no other has.
+// move gives the machine another address, which must be unused.
 func (c *Cluster) move(m *member, address int) {
 	m.address.Store(int32(address))
 	c.closeSockets(m)
@@ -77,16 +77,18 @@ func (c *Cluster) unusedAddress() int {
 	return address
 }
 
-// ip returns the IP address of a machine. Nothing answers there if it has none.
+// ip returns the machine's IP address. If another machine has taken its address, nothing listens at the
+// result.
 func (m *member) ip() string { return nodeIP(int(m.address.Load())) }
 
-// nodeIP returns the IP address with a number.
+// nodeIP converts an address number to an IP address.
 func nodeIP(address int) string { return numberedIP(0, address) }
 
-// clientIP returns the IP address of the host of the clients of node i.
+// clientIP returns the IP address from which test clients connect to node i.
 func clientIP(i int) string { return numberedIP(1, i) }
 
-// aliasIP returns the IP address under which clients reach node i, wherever it is.
+// aliasIP returns a fixed IP address at which clients reach node i, even after the node's own address has
+// changed.
 func aliasIP(i int) string { return numberedIP(2, i) }
 
 // numberedIP returns 10.0.subnet.number. Numbers above 254 continue in every tenth subnet after that one.

@@ -41,16 +41,16 @@ func (c *Cluster) transport() *http.Transport {
 	tr := &http.Transport{DialContext: c.dial}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.https = append(c.https, tr)
+	c.transports = append(c.transports, tr)
 	return tr
 }
 
-// dial connects to a node from the host of that node's clients.
+// dial connects to a node from the simulated host on which that node's test clients run.
 func (c *Cluster) dial(ctx context.Context, _, addr string) (net.Conn, error) {
 	return c.dialFrom(ctx, addr, func(m *member) transport.Network { return c.net.Host(m.client, clientIP(m.number)) })
 }
 
-// dialFrom connects to a node from the host that from returns for it.
+// dialFrom connects to the node at addr. The callback chooses the simulated host from which to dial.
 func (c *Cluster) dialFrom(ctx context.Context, addr string, from func(*member) transport.Network) (net.Conn, error) {
 	host, port, _ := strings.Cut(addr, ":")
 	for _, m := range c.all() {
@@ -61,7 +61,7 @@ func (c *Cluster) dialFrom(ctx context.Context, addr string, from func(*member) 
 		if err != nil || !m.https.Load() {
 			return conn, err
 		}
-		secured := tls.Client(conn, &tls.Config{InsecureSkipVerify: true}) // nobody else is on this network
+		secured := tls.Client(conn, &tls.Config{InsecureSkipVerify: true}) // safe on a simulated network
 		if err := secured.HandshakeContext(ctx); err != nil {
 			conn.Close()
 			return nil, err

@@ -30,25 +30,25 @@ type Cluster struct {
 	notes journal
 	audit *invariant.Audit // nil with NoChecks
 	// services knows what the nodes' services own, and checks it unless NoChecks is set.
-	services   *invariant.Services
-	end        chan struct{}
-	parts      sync.WaitGroup
-	lingered   atomic.Int64 // how many calls of Own have outlived the start of a successor
-	randomRuns uint64       // calls of RandomFaults
-	warned     sync.Map     // the formats of the warnings that were logged
-	ports      sync.Map     // on which services have listened
-	panicked   atomic.Bool  // a panic of the scorer was reported
-	awaited    atomic.Value // a string: what the test has waited for in vain
-	standstill *standstill
+	services       *invariant.Services
+	end            chan struct{}
+	background     sync.WaitGroup
+	lateOwnCalls   atomic.Int64 // calls of Own that were still running when the chain's next owner started
+	randomRuns     uint64       // calls of RandomFaults
+	warned         sync.Map     // the formats of the warnings that were logged
+	ports          sync.Map     // the set of ports on which services have listened
+	scorerPanicked atomic.Bool  // a panic of the scorer was reported
+	failedWait     atomic.Value // a string that describes the wait that timed out
+	standstill     *standstill
 
-	checkedLeader int // at the last call of checkOwners
+	checkedLeader int // the leader at the last call of checkOwners
 
-	mu      sync.Mutex // never held while waiting
-	members []*member
-	workers []*Worker
-	group   map[int]int // by partition; nil = no partition
-	oneWay  [][2]int    // from, to
-	https   []*http.Transport
+	mu         sync.Mutex // never held while waiting
+	members    []*member
+	workers    []*Worker
+	group      map[int]int // each node's side of the partition; nil = no partition
+	oneWay     [][2]int    // the one-way cuts, as node numbers {from, to}
+	transports []*http.Transport
 }
 
 // Start starts a cluster in the test's bubble and waits until it has formed: there is a
@@ -74,12 +74,12 @@ func Start(t testing.TB, opts Options) *Cluster {
 			c.failf("%v", err)
 		}
 	})
-	c.services.OnLinger = c.lingers
+	c.services.OnLinger = c.reportLateOwn
 	if !opts.NoChecks {
 		c.audit = invariant.NewAudit(func(err error) { c.failf("%v", err) })
 	}
 	c.standstill = watchStandstill(t.Name())
-	c.parts.Go(c.watch)
+	c.background.Go(c.watch)
 	t.Cleanup(c.close)
 	for range opts.Nodes {
 		c.newMember()
@@ -89,15 +89,15 @@ func Start(t testing.TB, opts Options) *Cluster {
 	}
 	c.Settle()
 	if opts.Replicated != nil {
-		c.replicate()
+		c.applyReplicatedConfig()
 		c.Settle()
 	}
 	c.logs.takeWarnings() // nodes warn until they have found each other
 	return c
 }
 
-// replicate sets the replicated configuration according to the options.
-func (c *Cluster) replicate() {
+// applyReplicatedConfig sets the replicated configuration according to the options.
+func (c *Cluster) applyReplicatedConfig() {
 	c.t.Helper()
 	cfg := placement.DefaultConfig()
 	c.opts.Replicated(&cfg)
@@ -117,9 +117,9 @@ func (c *Cluster) close() {
 	c.CheckSame()
 	c.checkEnds()
 	c.checkScorer()
-	c.logs.mark()
+	c.logs.freeze()
 	close(c.end)
-	c.parts.Wait()
+	c.background.Wait()
 	state := ""
 	if c.t.Failed() {
 		state = c.describe()
@@ -129,9 +129,9 @@ func (c *Cluster) close() {
 	}
 	for _, m := range c.all() {
 		c.kill(m)
-		m.disk.resume(errPowerOff) // a node that has ended by itself has left its writes behind
+		m.disk.resume(errPowerOff) // a node that ended by itself may still have hanging writes
 	}
-	for _, tr := range c.https {
+	for _, tr := range c.transports {
 		tr.CloseIdleConnections()
 	}
 	c.net.Close()
@@ -145,8 +145,9 @@ func (c *Cluster) close() {
 	}
 }
 
-// watch checks that each term has one leader, that no node reports differing states, and that
-// chains find owners, until the cluster ends. It also looks for panics of the scorer, and shows that time passes.
+// watch runs the periodic checks until the cluster ends: each term has one leader, no node reports differing
+// states, chains find owners, and the scorer has not panicked. It also tells the standstill detector that
+// simulated time is passing.
 func (c *Cluster) watch() {
 	const every = 200 * time.Millisecond // a third of the shortest possible time as leader
 	ticker := time.NewTicker(every)
@@ -169,16 +170,16 @@ func (c *Cluster) watch() {
 			}
 		}
 		c.audit.Report(seen.observe(claims))
-		c.audit.Report(c.alarm())
+		c.audit.Report(c.checkDivergence())
 		c.checkOwners()
 	}
 }
 
-// alarm returns an error if a node reports that the servers' states differ. Either they do, or the
-// report is false.
-func (c *Cluster) alarm() error {
+// checkDivergence returns an error if a node reports that the servers' states differ. Either the states do
+// differ or the report is false, and both are bugs.
+func (c *Cluster) checkDivergence() error {
 	for _, m := range c.all() {
-		if a := m.present(); a != nil && a.Node() != nil {
+		if a := m.lastAgent(); a != nil && a.Node() != nil {
 			if found := a.Node().Comparison(); found.Advice != "" {
 				return fmt.Errorf("same-state: node %s reports at index %d that states differ: %v, undecided %v", m.name, found.Index, found.Differ, found.Undecided)
 			}
@@ -218,7 +219,7 @@ func (c *Cluster) Number(id placement.NodeID) int {
 }
 
 // Node returns the agent of node i from its current or last run.
-func (c *Cluster) Node(i int) *agent.Agent { return c.member(i).present() }
+func (c *Cluster) Node(i int) *agent.Agent { return c.member(i).lastAgent() }
 
 // View returns the state of node i, or its last state if it is not running.
 func (c *Cluster) View(i int) *fsm.View { return c.member(i).view() }
@@ -238,7 +239,7 @@ func (c *Cluster) Leader() int {
 // Decisions returns the decision history, oldest first, of the node that has applied the
 // most entries.
 func (c *Cluster) Decisions() []placement.Record {
-	v := c.newest()
+	v := c.newestView()
 	all := make([]placement.Record, 0, 64)
 	v.Decisions(0, func(r *placement.Record) bool {
 		all = append(all, *r)
@@ -250,8 +251,8 @@ func (c *Cluster) Decisions() []placement.Record {
 	return all
 }
 
-// newest returns the view with the highest index.
-func (c *Cluster) newest() *fsm.View {
+// newestView returns the view with the highest index.
+func (c *Cluster) newestView() *fsm.View {
 	newest := fsm.New().View()
 	for _, m := range c.all() {
 		if v := m.view(); v.Index > newest.Index {
@@ -298,7 +299,7 @@ const (
 
 // status returns the status of the node, if it is running.
 func (m *member) status() (cluster.Status, bool) {
-	a := m.present()
+	a := m.lastAgent()
 	if a == nil || a.Node() == nil || !m.running() {
 		return cluster.Status{}, false
 	}

@@ -23,25 +23,25 @@ const (
 	decisionsShown = 6
 )
 
-// describeMax limits the questions to the API, in fake time. The node or the test's scorer may be what hangs.
-const describeMax = 20 * time.Second
+// describeTimeout limits the API calls of describe, in fake time, because the node or the test's scorer may hang.
+const describeTimeout = 20 * time.Second
 
 // describe formats the state for a failed test, in the words of the commands status and chain explain.
 func (c *Cluster) describe() string {
-	ctx, cancel := context.WithTimeout(context.Background(), describeMax)
+	ctx, cancel := context.WithTimeout(context.Background(), describeTimeout)
 	defer cancel()
 	var b strings.Builder
-	v := c.newest()
+	v := c.newestView()
 	decisions := c.Decisions()
-	fmt.Fprintf(&b, "the state after %s:\n", age(time.Now()))
+	fmt.Fprintf(&b, "the state after %s:\n", formatElapsed(time.Now()))
 	if leader := c.Leader(); leader != 0 {
 		fmt.Fprintf(&b, "  node %s leads\n", c.ID(leader))
 	}
 	reachable := c.describeFaults(&b)
 	c.describeServices(&b)
-	ask := c.Client(cmp.Or(c.Leader(), reachable, 1))
+	apiClient := c.Client(cmp.Or(c.Leader(), reachable, 1))
 	now := v.Now
-	if status, err := ask.Status(ctx, client.At(api.Stale)); err != nil {
+	if status, err := apiClient.Status(ctx, client.At(api.Stale)); err != nil {
 		fmt.Fprintf(&b, "  no status: %v\n", err)
 	} else {
 		now = max(now, placement.Time(status.Now))
@@ -52,13 +52,13 @@ func (c *Cluster) describe() string {
 	if v.Chains.Len() == 0 {
 		b.WriteString("  there are no chains; if the test creates some, check the error of that call\n")
 	}
-	for i, ch := range c.suspects(v) {
+	for i, ch := range c.chainsByRelevance(v) {
 		if i == chainsShown {
 			fmt.Fprintf(&b, "  and %d more chains\n", v.Chains.Len()-i)
 			break
 		}
 		c.describeChain(&b, v, ch)
-		if e, err := ask.Explain(ctx, string(ch.ID), client.At(api.Stale)); err == nil {
+		if e, err := apiClient.Explain(ctx, string(ch.ID), client.At(api.Stale)); err == nil {
 			describeExplanation(&b, e)
 		}
 	}
@@ -114,11 +114,12 @@ func (c *Cluster) describeServices(b *strings.Builder) {
 	}
 }
 
-// suspects returns all chains: first those that a failed wait has named, and then those in trouble.
-func (c *Cluster) suspects(v *fsm.View) []*placement.Chain {
-	awaited, _ := c.awaited.Load().(string)
-	words := strings.FieldsFunc(awaited, func(r rune) bool { return strings.ContainsRune(` ,:"'`, r) })
-	var named, troubled, well []*placement.Chain
+// chainsByRelevance returns all chains in the order in which a failed test prints them: those named by the wait that
+// timed out, then those that are unhealthy, moving or between owners, and then the rest.
+func (c *Cluster) chainsByRelevance(v *fsm.View) []*placement.Chain {
+	failedWait, _ := c.failedWait.Load().(string)
+	words := strings.FieldsFunc(failedWait, func(r rune) bool { return strings.ContainsRune(` ,:"'`, r) })
+	var named, troubled, healthy []*placement.Chain
 	v.Chains.Ascend("", func(id placement.ChainID, ch *placement.Chain) bool {
 		switch o := v.Owner(id); {
 		case slices.Contains(words, string(id)):
@@ -126,16 +127,18 @@ func (c *Cluster) suspects(v *fsm.View) []*placement.Chain {
 		case v.HealthOf(ch) != placement.HealthHealthy, len(ch.Moves) > 0, o != nil && (o.Vacant() || o.Yielding != ""):
 			troubled = append(troubled, ch)
 		default:
-			well = append(well, ch)
+			healthy = append(healthy, ch)
 		}
 		return true
 	})
 	// A chain that has just moved is the likeliest to wait for a cooldown or a ban.
-	slices.SortStableFunc(well, func(a, b *placement.Chain) int { return cmp.Compare(b.LastRebalance, a.LastRebalance) })
-	return slices.Concat(named, troubled, well)
+	slices.SortStableFunc(healthy, func(a, b *placement.Chain) int {
+		return cmp.Compare(b.LastRebalance, a.LastRebalance)
+	})
+	return slices.Concat(named, troubled, healthy)
 }
 
-// describeChain writes a chain's copies and owner, and what the test's code has to do with them.
+// describeChain writes a chain's copies and owner, and a hint if the test's Own function seems to misbehave.
 func (c *Cluster) describeChain(b *strings.Builder, v *fsm.View, ch *placement.Chain) {
 	if ch.Spec.Pool != "" {
 		fmt.Fprintf(b, "  chain %s is in pool %s", ch.ID, ch.Spec.Pool)
@@ -154,7 +157,7 @@ func (c *Cluster) describeChain(b *strings.Builder, v *fsm.View, ch *placement.C
 	}
 	b.WriteString("\n")
 	switch {
-	case o == nil || ch.Spec.Acks != nil: // it has no Own
+	case o == nil || ch.Spec.Acks != nil: // Own is not called for such a chain
 	case o.Yielding != "":
 		b.WriteString("    the owner was asked to yield, and its Own has not returned: it must watch Ownership.Yield\n")
 	case len(o.Backoffs) > 0:
@@ -165,7 +168,7 @@ func (c *Cluster) describeChain(b *strings.Builder, v *fsm.View, ch *placement.C
 
 // describeExplanation writes why a chain stays or moves, and the scores of a few nodes.
 func describeExplanation(b *strings.Builder, e *api.Explanation) {
-	if e.Vacant != nil && e.Pool == "" { // in a pool, the text says it
+	if e.Vacant != nil && e.Pool == "" { // for a pool, e.Text already gives the reason
 		fmt.Fprintf(b, "    no owner: %s\n", e.Vacant.Why)
 	}
 	fmt.Fprintf(b, "    placement: %s\n", strings.Join(append([]string{e.Text}, e.Waits...), "; "))

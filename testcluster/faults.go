@@ -17,7 +17,7 @@ func (c *Cluster) Partition(groups ...[]int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.group = group
-	c.cut()
+	c.applyCuts()
 }
 
 // CutOneWay stops all traffic from one node to another, in addition to a partition. The
@@ -29,7 +29,7 @@ func (c *Cluster) CutOneWay(from, to int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.oneWay = append(c.oneWay, way)
-	c.cut()
+	c.applyCuts()
 }
 
 // Heal ends the partition and all one-way cuts, also those of workers. Stalled data arrives.
@@ -42,7 +42,7 @@ func (c *Cluster) Heal() {
 	for _, w := range c.workers {
 		clear(w.cuts)
 	}
-	c.cut()
+	c.applyCuts()
 }
 
 // Pause makes node i appear stopped: its disk hangs, and it cannot communicate with other
@@ -71,11 +71,11 @@ func (c *Cluster) pause(i int, paused bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	m.paused = paused
-	c.cut()
+	c.applyCuts()
 }
 
-// cut applies all current faults to the network. The caller must hold c.mu.
-func (c *Cluster) cut() {
+// applyCuts applies all current faults to the network. The caller must hold c.mu.
+func (c *Cluster) applyCuts() {
 	c.net.Heal()
 	for _, a := range c.members {
 		if a.paused {
@@ -88,7 +88,7 @@ func (c *Cluster) cut() {
 		}
 	}
 	for _, w := range c.workers {
-		w.cut()
+		w.applyCuts()
 	}
 	for _, way := range c.oneWay {
 		c.net.CutOneWay(c.members[way[0]-1].name, c.members[way[1]-1].name)
@@ -126,8 +126,8 @@ func (c *Cluster) Delay(i, j int, d time.Duration) {
 	c.net.Delay(c.member(i).name, c.member(j).name, d)
 }
 
-// Throttle limits the streams between node i and each other node to so many bits per second in each
-// direction. 0 removes the limit.
+// Throttle limits the bandwidth between node i and each other node, in each direction. It affects only
+// streams. 0 removes the limit.
 func (c *Cluster) Throttle(i, bitsPerSecond int) {
 	c.t.Helper()
 	c.note("Throttle n%d: %d bit/s", i, bitsPerSecond)

@@ -9,9 +9,9 @@ import (
 
 // disk controls a node's writes below its data directory.
 type disk struct {
-	mu   sync.Mutex
-	hang chan struct{} // closed when the disk works again; nil while it works
-	dead error         // error of hanging writes after their process was killed
+	mu      sync.Mutex
+	hang    chan struct{} // closed when the disk works again; nil while it works
+	hangErr error         // error of hanging writes after their process was killed
 
 	takes atomic.Int64 // nanoseconds per write
 }
@@ -31,7 +31,7 @@ func (d *disk) wait() error {
 	<-hang
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.dead
+	return d.hangErr
 }
 
 // stall makes writes hang.
@@ -43,11 +43,11 @@ func (d *disk) stall() {
 	}
 }
 
-// resume lets writes continue. Hanging ones return dead.
-func (d *disk) resume(dead error) {
+// resume lets writes continue. The writes that were hanging return the given error, which may be nil.
+func (d *disk) resume(hangErr error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.dead = dead
+	d.hangErr = hangErr
 	if d.hang != nil {
 		close(d.hang)
 		d.hang = nil
@@ -72,8 +72,8 @@ func (w *skewedClock) wall() time.Time {
 	return time.Now().Add(w.skew)
 }
 
-// awake is the clock of leases. Unlike elapsed, it cannot be set wrong.
-func awake() time.Duration { return time.Duration(time.Now().UnixNano()) }
+// leaseClock reads the clock that times leases. Unlike skewedClock.elapsed, it is not affected by [Cluster.Skew].
+func leaseClock() time.Duration { return time.Duration(time.Now().UnixNano()) }
 
 // elapsed returns the machine's monotonic time.
 func (w *skewedClock) elapsed() time.Duration { return time.Duration(w.wall().UnixNano()) }

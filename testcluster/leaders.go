@@ -4,8 +4,8 @@ import "fmt"
 
 // leaderTerms records which node was the leader in which term.
 type leaderTerms struct {
-	before map[string]claim // by node, at the last observation
-	led    map[claim]string
+	before   map[string]claim // by node, at the last observation
+	leaderOf map[claim]string
 }
 
 // claim is a term that a node claims to lead. Each cluster counts its own terms.
@@ -26,10 +26,10 @@ func (r *leaderTerms) observe(claims map[string]claim) error {
 		if before[node] != now {
 			continue
 		}
-		if other, ok := r.led[now]; ok && other != node {
+		if other, ok := r.leaderOf[now]; ok && other != node {
 			return fmt.Errorf("one-leader: nodes %s and %s have both led in term %d", other, node, now.term)
 		}
-		r.led[now] = node
+		r.leaderOf[now] = node
 	}
 	return nil
 }

@@ -36,9 +36,9 @@ type writer struct {
 	copies int
 
 	sent       int            // the number of the last write
-	generation uint64         // last known, of the spec
-	acked      int            // the last write of the spec that was acknowledged
-	sum        string         // last known, of the content
+	generation uint64         // the last known generation of the spec
+	ackedSpec  int            // the last write of the spec that was acknowledged
+	sum        string         // the last known SHA-256 of the content
 	stored     int            // the last write of the content that was acknowledged
 	bodies     map[string]int // hash → number of each content that was sent
 	timeout    time.Duration  // 0 = failed writes are allowed
@@ -61,7 +61,7 @@ func (c *Cluster) startLoad(seed int64, count int, timeout time.Duration) *load 
 		}
 		w.put(ctx)
 		w.store(ctx) // unconditional, since there is no content yet
-		if w.acked == 0 || w.stored == 0 {
+		if w.ackedSpec == 0 || w.stored == 0 {
 			t.Fatalf("cannot create chain %s with content", w.chain)
 		}
 		l.writers = append(l.writers, w)
@@ -93,25 +93,25 @@ func (w *writer) run(ctx context.Context) {
 	}
 }
 
-// callMax limits the duration of one call.
-const callMax = 20 * time.Second
+// callTimeout limits the duration of one call.
+const callTimeout = 20 * time.Second
 
 // put changes the spec of the chain.
 func (w *writer) put(ctx context.Context) {
 	w.sent++
-	calling, cancel := context.WithTimeout(ctx, max(callMax, w.timeout))
+	callCtx, cancel := context.WithTimeout(ctx, max(callTimeout, w.timeout))
 	defer cancel()
-	only := client.CreateOnly()
+	option := client.CreateOnly()
 	if w.generation != 0 {
-		only = client.IfGeneration(w.generation)
+		option = client.IfGeneration(w.generation)
 	}
 	spec := api.Spec{Desired: &w.copies, Labels: map[string]string{"sent": strconv.Itoa(w.sent)}}
-	got, err := w.api.PutChain(calling, w.chain, spec, only)
+	got, err := w.api.PutChain(callCtx, w.chain, spec, option)
 	if err == nil {
-		w.generation, w.acked = got.Generation, w.sent
+		w.generation, w.ackedSpec = got.Generation, w.sent
 		return
 	}
-	w.failed(ctx, "spec", err)
+	w.handleFailedWrite(ctx, "spec", err)
 }
 
 // store changes the content of the chain.
@@ -123,22 +123,22 @@ func (w *writer) store(ctx context.Context) {
 	}
 	sum := fmt.Sprintf("%x", sha256.Sum256(data))
 	w.bodies[sum] = w.sent
-	calling, cancel := context.WithTimeout(ctx, max(callMax, w.timeout))
+	callCtx, cancel := context.WithTimeout(ctx, max(callTimeout, w.timeout))
 	defer cancel()
-	only := client.Within(5 * time.Second)
+	option := client.Within(5 * time.Second)
 	if w.sum != "" {
-		only = client.IfSHA256(w.sum)
+		option = client.IfSHA256(w.sum)
 	}
-	_, err := w.api.PutContent(calling, w.chain, bytes.NewReader(data), int64(len(data)), only)
+	_, err := w.api.PutContent(callCtx, w.chain, bytes.NewReader(data), int64(len(data)), option)
 	if err == nil {
 		w.sum, w.stored = sum, w.sent
 		return
 	}
-	w.failed(ctx, "content", err)
+	w.handleFailedWrite(ctx, "content", err)
 }
 
-// failed reads the current state after a write that was not acknowledged.
-func (w *writer) failed(ctx context.Context, what string, err error) {
+// handleFailedWrite reads the current state after a write that was not acknowledged.
+func (w *writer) handleFailedWrite(ctx context.Context, what string, err error) {
 	if ctx.Err() != nil {
 		return
 	}
@@ -151,11 +151,11 @@ func (w *writer) failed(ctx context.Context, what string, err error) {
 // read reads the chain. A linearizable read must return every write that was acknowledged
 // before it began.
 func (w *writer) read(ctx context.Context) {
-	calling, cancel := context.WithTimeout(ctx, callMax)
+	callCtx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	got, err := w.api.Chain(calling, w.chain, client.At(api.Linearizable))
+	got, err := w.api.Chain(callCtx, w.chain, client.At(api.Linearizable))
 	if p, answered := errors.AsType[*api.Problem](err); answered && p.Code == api.UnknownChain {
-		w.t.Errorf("chain %s is gone: write %d was acknowledged", w.chain, w.acked)
+		w.t.Errorf("chain %s is gone: write %d was acknowledged", w.chain, w.ackedSpec)
 	}
 	if err != nil {
 		return
@@ -163,12 +163,13 @@ func (w *writer) read(ctx context.Context) {
 	w.verify(got)
 }
 
-// verify compares what was read with what was acknowledged, and continues from it.
+// verify fails the test if the chain that was read lacks an acknowledged write. Otherwise the writer bases its
+// next conditional writes on what was read.
 func (w *writer) verify(got *api.Chain) {
-	if spec, _ := strconv.Atoi(got.Spec.Labels["sent"]); spec < w.acked {
-		w.t.Errorf("chain %s shows write %d of its spec: write %d was acknowledged", w.chain, spec, w.acked)
+	if spec, _ := strconv.Atoi(got.Spec.Labels["sent"]); spec < w.ackedSpec {
+		w.t.Errorf("chain %s shows write %d of its spec: write %d was acknowledged", w.chain, spec, w.ackedSpec)
 	} else {
-		w.generation, w.acked = got.Generation, spec
+		w.generation, w.ackedSpec = got.Generation, spec
 	}
 	stored, sum := 0, ""
 	if got.Content != nil {

@@ -18,11 +18,11 @@ const (
 
 const logVariable = "HOLDFAST_TEST_LOG"
 
-// ofLibraries matches the lines of raft and gossip.
-var ofLibraries = regexp.MustCompile(` logger=(raft|raft-net|snapshot|gossip)\b`)
+// libraryLogLine matches the log lines of the Raft and gossip libraries.
+var libraryLogLine = regexp.MustCompile(` logger=(raft|raft-net|snapshot|gossip)\b`)
 
-// ofWarning matches the level and the message of a warning or an error.
-var ofWarning = regexp.MustCompile(` level=(WARN|ERROR) msg=("[^"]*"|\S*)`)
+// warningLogLine matches the level and the message of a warning or an error.
+var warningLogLine = regexp.MustCompile(` level=(WARN|ERROR) msg=("[^"]*"|\S*)`)
 
 // logs keeps the last log lines of all nodes in one sequence.
 type logs struct {
@@ -31,8 +31,9 @@ type logs struct {
 	mu     sync.Mutex
 	lines  []string // a ring buffer when it is full
 	next   int
-	marked bool
-	// warnings has the last line of each message, oldest first. A long wait would push them out of lines.
+	frozen bool
+	// warnings has the latest line for each distinct warning or error, oldest first. They are kept apart because a
+	// long wait would push them out of the ring buffer.
 	warnings []string
 }
 
@@ -47,10 +48,10 @@ func (l *logs) Write(line []byte) (int, error) {
 		most = logLinesMax
 	}
 	switch {
-	case !l.full && (l.marked || ofLibraries.Match(line)):
-	case !l.full && ofWarning.Match(line):
-		text, _, _ := strings.Cut(strings.TrimSpace(string(line)), " stack=") // checkScorer prints that
-		message := ofWarning.FindString(text)
+	case !l.full && (l.frozen || libraryLogLine.Match(line)):
+	case !l.full && warningLogLine.Match(line):
+		text, _, _ := strings.Cut(strings.TrimSpace(string(line)), " stack=") // checkScorer prints the stack
+		message := warningLogLine.FindString(text)
 		l.warnings = slices.DeleteFunc(l.warnings, func(old string) bool { return strings.Contains(old, message) })
 		l.warnings = append(l.warnings[max(len(l.warnings)-warningsMax+1, 0):], text+"\n")
 	case len(l.lines) < most:
@@ -71,11 +72,12 @@ func (l *logs) takeWarnings() string {
 	return text
 }
 
-// mark says that a check has failed, or that the test ends. Later lines do not displace the few that led there.
-func (l *logs) mark() {
+// freeze is called when a check fails or the test ends. Unless full logs are on, later lines are discarded, so
+// that they do not displace the lines that led to the failure.
+func (l *logs) freeze() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.marked = true
+	l.frozen = true
 }
 
 // String returns a heading and the lines, oldest first.
@@ -97,7 +99,7 @@ func (l *logs) logger(node string) *slog.Logger {
 	}
 	shorten := func(_ []string, a slog.Attr) slog.Attr {
 		if a.Key == slog.TimeKey && a.Value.Kind() == slog.KindTime {
-			return slog.String(a.Key, age(a.Value.Time())) // as in the list of faults
+			return slog.String(a.Key, formatElapsed(a.Value.Time())) // as in the list of faults
 		}
 		return a
 	}

@@ -24,13 +24,13 @@ import (
 
 // member is a machine. Its disk and address outlive its processes.
 type member struct {
-	number int
-	name   string
-	client string // host of its clients
-	dir    string
-	zone   string
-	rack   string
-	expect int // number of servers that found the cluster, including this one; 0 = it joins
+	number          int
+	name            string
+	client          string // name of the simulated host from which test clients connect to this node
+	dir             string
+	zone            string
+	rack            string
+	bootstrapExpect int // its BootstrapExpect; 0 = it is not a bootstrap server, and joins
 
 	address atomic.Int32 // see Cluster.Address
 	https   atomic.Bool  // its API uses TLS
@@ -39,13 +39,13 @@ type member struct {
 
 	smallMTU atomic.Bool // its link drops long messages; see Cluster.FlawLink
 
-	external bool // the test runs its external runner and reports its inventory
-	stock    bool // it has the built-in store and the default scorer
-	nonVoter bool // a random fault has taken its vote
+	external     bool // the test runs its external runner and reports its inventory
+	usesBuiltins bool // it has the built-in store and the default scorer
+	nonVoter     bool // a random fault has taken its vote
 
 	disk   disk
 	clock  skewedClock
-	paused bool // paused; guarded by Cluster.mu
+	paused bool // guarded by Cluster.mu
 
 	mu  sync.Mutex
 	run *process // the current or last process; nil before the first
@@ -53,17 +53,17 @@ type member struct {
 
 // process is one run of an agent.
 type process struct {
-	agent    *agent.Agent
-	host     *Host // nil without a service
-	cancel   context.CancelFunc
-	returned atomic.Bool   // Run has returned
-	done     chan struct{} // closed when Run has returned err, and the service has ended
-	err      error
-	expected bool // the test has ended it, or knows that it ended by itself
+	agent       *agent.Agent
+	host        *Host // nil without a service
+	cancel      context.CancelFunc
+	returned    atomic.Bool   // Run has returned
+	done        chan struct{} // closed when Run has returned, err is set, and the service has ended
+	err         error
+	endExpected bool // the test has ended it, or knows that it ended by itself
 }
 
-// ending reports whether the node has failed or ended. Its service may still run.
-func (p *process) ending() bool {
+// isEnding reports whether the node has failed or ended. Its service may still run.
+func (p *process) isEnding() bool {
 	node := p.agent.Node()
 	return p.returned.Load() || (node != nil && node.Failed().Err() != nil)
 }
@@ -85,8 +85,8 @@ func (c *Cluster) newMember() *member {
 	if len(c.opts.Racks) > 0 {
 		m.rack = c.opts.Racks[(i-1)/max(len(c.opts.Zones), 1)%len(c.opts.Racks)]
 	}
-	if n := expect(c.opts.Nodes - c.opts.NonVoters); i <= n {
-		m.expect = n
+	if n := bootstrapExpect(c.opts.Nodes - c.opts.NonVoters); i <= n {
+		m.bootstrapExpect = n
 	}
 	m.address.Store(int32(address))
 	c.net.Host(m.name, m.ip())
@@ -102,10 +102,10 @@ func (c *Cluster) newMember() *member {
 // config returns the configuration for the member's next process.
 func (c *Cluster) config(m *member) agent.Config {
 	cfg := agent.Config{
-		Node: m.name, DataDir: m.dir, Cluster: "test", BootstrapExpect: m.expect,
+		Node: m.name, DataDir: m.dir, Cluster: "test", BootstrapExpect: m.bootstrapExpect,
 		NonVoter: m.number > c.opts.Nodes-c.opts.NonVoters && m.number <= c.opts.Nodes,
 		Listen:   m.ip() + nodePort, HTTP: m.ip() + httpPort,
-		Insecure: true, // nobody else is on this network
+		Insecure: true, // safe on a simulated network
 		Zone:     m.zone, Rack: m.rack, Resources: maps.Clone(c.opts.Resources), Logger: c.logs.logger(m.name),
 		Testing: testhook.Hooks{
 			Network: c.net.Host(m.name, m.ip()),
@@ -120,7 +120,7 @@ func (c *Cluster) config(m *member) agent.Config {
 		},
 	}
 	for _, other := range c.all() {
-		alone := m.expect == 1 && m.present() == nil // it founds the cluster alone
+		alone := m.bootstrapExpect == 1 && m.lastAgent() == nil // the first start of the only bootstrap server
 		if nodeIP(other.number) != m.ip() && !alone {
 			cfg.Join = append(cfg.Join, nodeIP(other.number)+nodePort)
 		}
@@ -131,10 +131,11 @@ func (c *Cluster) config(m *member) agent.Config {
 	return cfg
 }
 
-// instrument notes what a configuration has, and adds the cluster's hooks to it.
+// instrument records on the member which features its configuration uses, and adds the test hooks to that
+// configuration.
 func (c *Cluster) instrument(m *member, cfg *agent.Config) {
 	m.external = cfg.ExternalRunner
-	m.stock = cfg.Runner == nil && !cfg.ExternalRunner && cfg.Adapter == nil && cfg.Scorer == nil
+	m.usesBuiltins = cfg.Runner == nil && !cfg.ExternalRunner && cfg.Adapter == nil && cfg.Scorer == nil
 	cfg.NonVoter = cfg.NonVoter || m.nonVoter
 	if takes := c.opts.CopyTime; takes > 0 {
 		cfg.Testing.WrapRunner = func(r holder.Runner) holder.Runner { return slowCopies{r, takes} }
@@ -150,11 +151,11 @@ func (c *Cluster) instrument(m *member, cfg *agent.Config) {
 // setHooks connects a process to the machine's disk and clocks.
 func (m *member) setHooks(hooks *testhook.Hooks) {
 	m.disk.resume(nil) // a hanging disk has been replaced
-	hooks.Elapsed, hooks.Wall, hooks.Awake = m.clock.elapsed, m.clock.wall, awake
-	users := hooks.Gate
+	hooks.Elapsed, hooks.Wall, hooks.Awake = m.clock.elapsed, m.clock.wall, leaseClock
+	userGate := hooks.Gate
 	hooks.Gate = func(what string) error {
-		if users != nil {
-			if err := users(what); err != nil {
+		if userGate != nil {
+			if err := userGate(what); err != nil {
 				return err
 			}
 		}
@@ -174,7 +175,7 @@ func (c *Cluster) launch(m *member) {
 	if c.opts.Service != nil {
 		host = c.startService(m, cfg)
 		defer close(host.started)
-		cfg = host.used
+		cfg = host.configAtStart
 	}
 	c.instrument(m, &cfg)
 	if c.audit != nil {
@@ -209,8 +210,8 @@ func (m *member) process() *process {
 	return m.run
 }
 
-// present returns the agent of the current or last process, or nil before the first.
-func (m *member) present() *agent.Agent {
+// lastAgent returns the agent of the current or last process, or nil before the first.
+func (m *member) lastAgent() *agent.Agent {
 	if p := m.process(); p != nil {
 		return p.agent
 	}
@@ -227,17 +228,18 @@ func (m *member) running() bool {
 
 // view returns the member's state.
 func (m *member) view() *fsm.View {
-	if a := m.present(); a != nil && a.Node() != nil {
+	if a := m.lastAgent(); a != nil && a.Node() != nil {
 		return a.Node().View()
 	}
 	return fsm.New().View()
 }
 
-// end records that the test ends the process.
-func (m *member) end() *process {
+// expectEnd marks the end of a running process as expected, so that checkEnd does not fail the test. It returns the
+// process.
+func (m *member) expectEnd() *process {
 	p := m.process()
 	if m.running() {
-		p.expected = true
+		p.endExpected = true
 	}
 	return p
 }
@@ -248,7 +250,7 @@ func (c *Cluster) kill(m *member) {
 		return
 	}
 	c.checkScorer()
-	p := m.end()
+	p := m.expectEnd()
 	if p.host != nil {
 		defer p.host.powerOff()()
 	}
@@ -264,7 +266,7 @@ func (c *Cluster) kill(m *member) {
 // connections reset. Its disk is kept.
 func (c *Cluster) Kill(i int) {
 	c.t.Helper()
-	c.note("Kill n%d%s", i, c.role(i))
+	c.note("Kill n%d%s", i, c.leaderSuffix(i))
 	m := c.member(i)
 	if !m.running() {
 		c.t.Fatalf("testcluster: Kill: node %s is not running", m.name)
@@ -276,13 +278,13 @@ func (c *Cluster) Kill(i int) {
 // leadership first.
 func (c *Cluster) Stop(i int) {
 	c.t.Helper()
-	c.note("Stop n%d%s", i, c.role(i))
+	c.note("Stop n%d%s", i, c.leaderSuffix(i))
 	m := c.member(i)
 	if !m.running() {
 		c.t.Fatalf("testcluster: Stop: node %s is not running", m.name)
 	}
 	c.checkScorer()
-	p := m.end()
+	p := m.expectEnd()
 	p.cancel()
 	<-p.done
 	if p.err != nil {
@@ -315,7 +317,7 @@ func (c *Cluster) restart(m *member) {
 // replaced by one with the same name and address.
 func (c *Cluster) Wipe(i int) {
 	c.t.Helper()
-	c.note("Wipe n%d%s", i, c.role(i))
+	c.note("Wipe n%d%s", i, c.leaderSuffix(i))
 	m := c.member(i)
 	c.kill(m)
 	if err := errors.Join(os.RemoveAll(m.dir), os.RemoveAll(m.serviceDir())); err != nil {
@@ -323,9 +325,9 @@ func (c *Cluster) Wipe(i int) {
 	}
 }
 
-// Readmit admits running nodes with an empty disk whose id still has copies in the state.
-// Like an operator, it removes the old node. It reports whether every running node has its
-// id.
+// Readmit lets wiped nodes rejoin. A node that restarts with an empty disk cannot take its id while the state
+// still lists copies under that id. So Readmit removes the old node once that is dead, as an operator would.
+// It reports whether every running node is a member under its id; pass it to [Cluster.WaitFor].
 func (c *Cluster) Readmit() bool {
 	c.t.Helper()
 	leader, all := c.Leader(), true
@@ -340,7 +342,7 @@ func (c *Cluster) Readmit() bool {
 		all = false
 		if n != nil && running != nil && n.State == placement.NodeDead {
 			c.note("Readmit: remove the old %s", n.ID)
-			ctx, cancel := context.WithTimeout(context.Background(), verifyMax)
+			ctx, cancel := context.WithTimeout(context.Background(), verifyTimeout)
 			_, _ = c.Client(leader).RemoveNode(ctx, string(n.ID), api.NodeRemoval{AllowDataLoss: true, Reason: "its disk was replaced"}) // Readmit is called again
 			cancel()
 		}
@@ -366,7 +368,7 @@ func (c *Cluster) Add() int {
 func (c *Cluster) Ended(i int) error {
 	p := c.member(i).process()
 	<-p.done
-	p.expected = true
+	p.endExpected = true
 	return p.err
 }
 
@@ -381,8 +383,8 @@ func (c *Cluster) checkEnds() {
 
 func (c *Cluster) checkEnd(m *member) {
 	c.t.Helper()
-	if p := m.process(); p != nil && !m.running() && !p.expected {
-		p.expected = true
+	if p := m.process(); p != nil && !m.running() && !p.endExpected {
+		p.endExpected = true
 		c.failf("node %s has ended by itself: %v", m.name, p.err)
 	}
 }

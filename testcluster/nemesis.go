@@ -14,9 +14,10 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// Faults configures [Cluster.RandomFaults]. The zero value causes 30 faults of kinds that the seed draws.
+// Faults configures [Cluster.RandomFaults]. The zero value causes 30 faults, whose kinds depend on the seed.
 type Faults struct {
-	// Steps is how many faults to draw; default 30. Some are not possible at their moment, and are left out.
+	// Steps is how many faults to attempt; default 30. A fault that is not possible when its turn comes is
+	// skipped.
 	Steps int
 	// Kinds are the kinds of fault to draw from. By default, the seed chooses between few and most of them.
 	//
@@ -26,8 +27,9 @@ type Faults struct {
 	//	addresses  move, exchange, outage (all nodes end, and return at other addresses)
 	//	clocks     skew
 	Kinds []string
-	// Custom adds kinds of fault by name, such as a scorer that hangs. A function begins its fault on a node
-	// that has no other, and returns a function that ends it. That is called up to 30 s later.
+	// Custom adds kinds of fault by name, such as a scorer that hangs. Each function starts its fault on a node
+	// that has no other fault, and returns a function that ends the fault. RandomFaults calls end up to 30 s
+	// later.
 	Custom map[string]func(node int) (end func())
 	// Ended is called 10 s after the last fault has ended. Stop your clients there: RandomFaults then waits for minutes,
 	// until the cluster is idle. It may be nil.
@@ -35,9 +37,9 @@ type Faults struct {
 }
 
 const (
-	defaultSteps = 30
-	workerKind   = "worker"        // not drawn like the others: it comes with every step
-	repairMax    = 2 * time.Minute // how long a wipe waits until the node has no last copy
+	defaultSteps  = 30
+	workerKind    = "worker"        // if enabled, it is tried in every step, besides the step's random kind
+	repairTimeout = 2 * time.Minute // how long a wipe waits for a moment at which it loses no data
 )
 
 // RandomFaults breaks the cluster at random, ends all faults, and checks that it recovers. Create your chains,
@@ -59,7 +61,7 @@ func (c *Cluster) RandomFaults(faults Faults) {
 	n := c.newNemesis(faults)
 	c.note("RandomFaults of the kinds %v", n.kinds)
 	writers := 0
-	if !slices.ContainsFunc(c.all(), func(m *member) bool { return !m.stock }) {
+	if !slices.ContainsFunc(c.all(), func(m *member) bool { return !m.usesBuiltins }) {
 		writers = 3 // a test's own runner or scorer need not cope with chains that it does not know
 	}
 	l := c.startLoad(c.opts.Seed, writers, 0)
@@ -83,16 +85,16 @@ func (c *Cluster) RandomFaults(faults Faults) {
 	n.awaitIdle()
 }
 
-// nemesis is one call of [Cluster.RandomFaults].
+// nemesis injects random faults, as in Jepsen. It holds the state of one call of [Cluster.RandomFaults].
 type nemesis struct {
 	*Cluster
-	begin       map[string]func(*nemesis) fault // by kind
-	kinds       []string                        // that this run uses, without workerKind
+	begin       map[string]func(*nemesis) fault // the function that starts each kind of fault
+	kinds       []string                        // the kinds that this run uses, without workerKind
 	withWorkers bool
 	active      []fault // faults that have not ended
 
-	// What a step draws must not depend on what the cluster has done. So each step has random numbers of its own,
-	// and faults end by a clock that counts only the drawn pauses between the steps.
+	// A seed must repeat the same faults, although the cluster behaves differently in each run. So rng is seeded
+	// anew in each step, and faults end by a clock that counts only the random pauses between steps.
 	call  uint64 // counts the calls of RandomFaults
 	rng   *rand.Rand
 	clock time.Duration
@@ -102,7 +104,7 @@ type nemesis struct {
 type fault struct {
 	kind  string
 	node  int           // the affected node; 0 = the network
-	until time.Duration // by the clock of the nemesis
+	until time.Duration // when the fault ends, by nemesis.clock
 	end   func()
 }
 
@@ -139,14 +141,14 @@ func (c *Cluster) newNemesis(faults Faults) *nemesis {
 		}
 	}
 	if len(faults.Kinds) == 0 {
-		n.swarm(known, faults)
+		n.chooseKinds(known, faults)
 	}
 	return n
 }
 
-// swarm draws which kinds of fault this run uses, between few and most of them. With few, each goes deeper.
-// The test's own kinds are always used.
-func (n *nemesis) swarm(known []string, faults Faults) {
+// chooseKinds picks a random subset of the kinds of fault for this run (swarm testing). A run with few kinds repeats
+// each of them more often. The kinds in Faults.Custom are always used.
+func (n *nemesis) chooseKinds(known []string, faults Faults) {
 	n.withWorkers = true
 	keep := 0.3 + 0.6*n.rng.Float64()
 	for _, kind := range known {
@@ -161,12 +163,12 @@ func (n *nemesis) swarm(known []string, faults Faults) {
 	}
 }
 
-// between draws a duration, in whole milliseconds.
-func (n *nemesis) between(least, most time.Duration) time.Duration {
+// randDuration returns a random duration within the bounds, in steps of a millisecond.
+func (n *nemesis) randDuration(least, most time.Duration) time.Duration {
 	return least + time.Duration(n.rng.Int64N(int64(most-least))).Truncate(time.Millisecond)
 }
 
-// seed switches to the random numbers for one part of a step.
+// seed replaces rng with a generator that depends only on the test's seed, the call, the step and the part.
 func (n *nemesis) seed(step, part int) {
 	key := sha256.Sum256(fmt.Append(nil, n.opts.Seed, n.call, step, part))
 	n.rng = rand.New(rand.NewChaCha8(key))
@@ -175,7 +177,7 @@ func (n *nemesis) seed(step, part int) {
 // step waits, ends faults whose time is over, and starts a new one.
 func (n *nemesis) step(step int) {
 	n.seed(step, 0)
-	pause := n.between(0, 4*time.Second)
+	pause := n.randDuration(0, 4*time.Second)
 	n.Advance(pause)
 	n.clock += pause
 	n.active = slices.DeleteFunc(n.active, func(x fault) bool {
@@ -200,11 +202,12 @@ func (n *nemesis) step(step int) {
 	}
 }
 
-// endAll ends all faults. What they draw for that takes nothing from the numbers of the step.
+// endAll ends all active faults. Their end functions get a separate random generator, so that the step's later
+// random numbers do not depend on which faults were active.
 func (n *nemesis) endAll() {
-	ofStep := n.rng
-	defer func() { n.rng = ofStep }()
-	n.rng = rand.New(rand.NewPCG(ofStep.Uint64(), 0))
+	stepRNG := n.rng
+	defer func() { n.rng = stepRNG }()
+	n.rng = rand.New(rand.NewPCG(stepRNG.Uint64(), 0))
 	for _, x := range n.active {
 		x.end()
 	}
@@ -212,16 +215,19 @@ func (n *nemesis) endAll() {
 }
 
 // readmit waits until the nodes that have lost their disks are members again.
-func (n *nemesis) readmit() { n.WaitFor("the operator readmits the wiped nodes", settleMax, n.Readmit) }
+func (n *nemesis) readmit() {
+	n.WaitFor("the operator readmits the wiped nodes", settleTimeout, n.Readmit)
+}
 
-// victim draws a node that has no fault and is not taken, or returns 0. Whether it finds one depends only on how
-// many there are, and not on which of them leads.
-func (n *nemesis) victim(taken ...int) int {
+// pickNode picks a random node that has no active fault and is not listed in taken. It may return 0, more likely
+// the fewer such nodes there are. That chance does not depend on which node leads, so a seed skips the same
+// steps in each run.
+func (n *nemesis) pickNode(taken ...int) int {
 	free := slices.DeleteFunc(n.Nodes(), func(i int) bool {
 		return slices.Contains(taken, i) || slices.ContainsFunc(n.active, func(x fault) bool { return x.node == i })
 	})
 	k := n.rng.IntN(n.Len())
-	wantsLeader := n.rng.IntN(3) == 0 // its faults are the most interesting
+	wantsLeader := n.rng.IntN(3) == 0 // faults of the leader are the most interesting
 	if k >= len(free) {
 		return 0
 	}
@@ -231,30 +237,31 @@ func (n *nemesis) victim(taken ...int) int {
 	return free[k]
 }
 
-// skip stands in for a fault of a node that the cluster's state forbids, so that later steps draw the same.
-func (n *nemesis) skip(node int, d time.Duration) fault { return n.lasting(node, d, func() {}) }
+// skip returns a fault that does nothing, in place of one that the cluster's state forbids. The node still
+// counts as faulty, so later steps make the same random choices as if the fault had happened.
+func (n *nemesis) skip(node int, d time.Duration) fault { return n.timedFault(node, d, func() {}) }
 
-// cuts reports whether a part of the network is cut.
-func (n *nemesis) cuts() bool {
+// isNetworkCut reports whether a part of the network is cut.
+func (n *nemesis) isNetworkCut() bool {
 	return slices.ContainsFunc(n.active, func(x fault) bool {
 		return x.kind == "partition" || x.kind == "isolate" || x.kind == "one-way" || x.kind == "hiccup"
 	})
 }
 
-// lasting returns a fault of a node that ends after d.
-func (n *nemesis) lasting(node int, d time.Duration, end func()) fault {
+// timedFault returns a fault of a node that ends after d.
+func (n *nemesis) timedFault(node int, d time.Duration, end func()) fault {
 	return fault{node: node, until: n.clock + d, end: end}
 }
 
 // custom begins a fault of [Faults].Custom.
 func (n *nemesis) custom(kind string, begin func(node int) (end func())) fault {
-	i := n.victim()
+	i := n.pickNode()
 	if i == 0 {
 		return fault{}
 	}
 	n.note("%s on n%d", kind, i)
 	end := begin(i)
-	return n.lasting(i, n.between(time.Second, 30*time.Second), func() {
+	return n.timedFault(i, n.randDuration(time.Second, 30*time.Second), func() {
 		n.note("end of %s on n%d", kind, i)
 		if end != nil {
 			end()
@@ -267,7 +274,7 @@ func (n *nemesis) custom(kind string, begin func(node int) (end func())) fault {
 func (n *nemesis) awaitIdle() {
 	n.t.Helper()
 	decided := placement.Revision(0)
-	n.WaitFor("the cluster still makes decisions after all faults have ended", settleMax, func() bool {
+	n.WaitFor("the cluster still makes decisions after all faults have ended", settleTimeout, func() bool {
 		before := decided
 		if decided = n.View(n.WaitLeader()).Decided(); decided == before {
 			return true

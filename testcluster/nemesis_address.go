@@ -8,8 +8,8 @@ import (
 	"github.com/holdfast-cluster/holdfast/fsm"
 )
 
-// spareAddresses is how many more addresses there are than nodes. Nodes change them only if
-// there are more nodes than that, so that one always has an address from the --join lists.
+// spareAddresses is how many more addresses there are than nodes. The --join lists lack the spare addresses.
+// So only clusters with more nodes than this use them, and at least one node always has a listed address.
 const spareAddresses = 2
 
 // freeAddress draws an address at which no node runs: an unused one, or that of a node that is down.
@@ -22,8 +22,8 @@ func (n *nemesis) freeAddress() int {
 	}
 }
 
-// halt kills or stops a node.
-func (n *nemesis) halt(i int) {
+// killOrStop kills or stops a node.
+func (n *nemesis) killOrStop(i int) {
 	if n.rng.IntN(3) == 0 {
 		n.Stop(i)
 	} else {
@@ -33,20 +33,20 @@ func (n *nemesis) halt(i int) {
 
 // move restarts a node at any address.
 func (n *nemesis) move() fault {
-	i := n.victim()
+	i := n.pickNode()
 	if i == 0 || n.Len() <= spareAddresses {
 		return fault{}
 	}
-	d := n.between(100*time.Millisecond, 20*time.Second)
-	n.halt(i)
-	return n.lasting(i, d, func() { n.RestartAt(i, n.freeAddress()) })
+	d := n.randDuration(100*time.Millisecond, 20*time.Second)
+	n.killOrStop(i)
+	return n.timedFault(i, d, func() { n.RestartAt(i, n.freeAddress()) })
 }
 
 // exchange restarts two or three nodes at once, each at the address of the next.
 func (n *nemesis) exchange() fault {
 	var nodes, addresses []int
 	for range 3 {
-		if i := n.victim(nodes...); i != 0 {
+		if i := n.pickNode(nodes...); i != 0 {
 			nodes, addresses = append(nodes, i), append(addresses, n.Address(i))
 		}
 	}
@@ -54,12 +54,12 @@ func (n *nemesis) exchange() fault {
 		return fault{}
 	}
 	for _, i := range nodes {
-		n.halt(i)
+		n.killOrStop(i)
 	}
 	for k, i := range nodes {
 		n.RestartAt(i, addresses[(k+1)%len(nodes)])
 	}
-	return n.lasting(0, 0, func() {})
+	return n.timedFault(0, 0, func() {})
 }
 
 // outage kills all nodes. Fewer than half of them come back first, one at the address of a node
@@ -80,7 +80,7 @@ func (n *nemesis) outage() fault {
 	for _, i := range first[1:] {
 		n.RestartAt(i, n.Address(i))
 	}
-	n.Advance(n.between(5*time.Second, 15*time.Second))
+	n.Advance(n.randDuration(5*time.Second, 15*time.Second))
 	n.checkNoQuorum(first)
 	for _, i := range first {
 		n.Kill(i)
@@ -88,11 +88,11 @@ func (n *nemesis) outage() fault {
 	for _, i := range rest {
 		n.RestartAt(i, n.freeAddress())
 	}
-	n.Advance(n.between(time.Second, 15*time.Second))
+	n.Advance(n.randDuration(time.Second, 15*time.Second))
 	for _, i := range first {
 		n.RestartAt(i, n.freeAddress())
 	}
-	return n.lasting(0, 0, func() {})
+	return n.timedFault(0, 0, func() {})
 }
 
 // checkNoQuorum fails the test if the running nodes commit an entry without being a majority of the voters.

@@ -11,10 +11,10 @@ import (
 
 // Options configures a cluster. The zero value starts three nodes.
 type Options struct {
-	// Nodes is the number of nodes, 1 to 2,000; default 3. The first 1, 3 or 5 of them (as
-	// many as possible) found the cluster, the others join.
+	// Nodes is the number of nodes, 1 to 2,000; default 3. The first 1, 3 or 5 of them (as many as possible)
+	// bootstrap the cluster, and the others join.
 	Nodes int
-	// NonVoters is how many of these nodes, the last ones, never vote. They found no cluster.
+	// NonVoters is how many of the nodes never vote. They have the highest numbers, and are not bootstrap servers.
 	NonVoters int
 	// Zones are assigned to the nodes in turn. Empty = nodes without a zone.
 	Zones []string
@@ -55,8 +55,8 @@ type Options struct {
 // nodesMax is the number of available addresses.
 const nodesMax = limits.TestNodes
 
-// expect returns how many servers found a cluster of n nodes.
-func expect(n int) int {
+// bootstrapExpect returns the number of bootstrap servers for a cluster in which n nodes may vote.
+func bootstrapExpect(n int) int {
 	switch {
 	case n >= 5:
 		return 5

@@ -9,8 +9,8 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// ownerMax is how long WaitOwner waits: for the repair of a copy, and a lease of the default length.
-const ownerMax = 2 * time.Minute
+// ownerTimeout is how long WaitOwner waits: for the repair of a copy, and a lease of the default length.
+const ownerTimeout = 2 * time.Minute
 
 // Owner returns the node whose service owns the chain now: its Own runs, and the context has not
 // ended. For a database, it is the node whose copy lets clients in. It returns 0 if no node owns
@@ -45,11 +45,11 @@ func (c *Cluster) WaitOwner(chain string, except ...int) int {
 // waitOwned is like WaitFor, but also says if the chain cannot have the kind of owner that the test waits for.
 func (c *Cluster) waitOwned(chain string, byWorker bool, what string, ok func() bool) {
 	c.t.Helper()
-	if poll(ownerMax, waitStep, ok) {
+	if poll(ownerTimeout, waitStep, ok) {
 		return
 	}
-	c.awaited.Store(chain)
-	switch ch := c.newest().Chain(placement.ChainID(chain)); {
+	c.failedWait.Store(chain)
+	switch ch := c.newestView().Chain(placement.ChainID(chain)); {
 	case ch == nil:
 		what += ": there is no such chain: check its name, and the error of the call that creates it"
 	case byWorker && ch.Spec.Pool == "":
@@ -59,7 +59,7 @@ func (c *Cluster) waitOwned(chain string, byWorker bool, what string, ok func() 
 	case !byWorker && !ch.Spec.Owned:
 		what += ": the chain needs no owner: set Owned in its spec, or Acks for an adapter"
 	}
-	c.t.Fatalf("timeout after %v: %s", ownerMax, what)
+	c.t.Fatalf("timeout after %v: %s", ownerTimeout, what)
 }
 
 // ownerUnsettled returns why the owner of a chain has not settled, or "".
@@ -71,9 +71,9 @@ func (c *Cluster) ownerUnsettled(v *fsm.View, ch *placement.Chain) string {
 		return c.primaryUnsettled(v, ch)
 	}
 	o := v.Owner(ch.ID)
-	able := slices.ContainsFunc(ch.Holders, func(h placement.Holder) bool { return v.MayOwn(ch, h.Node).OK() })
+	canHaveOwner := slices.ContainsFunc(ch.Holders, func(h placement.Holder) bool { return v.MayOwn(ch, h.Node).OK() })
 	switch {
-	case o.Vacant() && able:
+	case o.Vacant() && canHaveOwner:
 		return fmt.Sprintf("chain %s has no owner yet", ch.ID)
 	case !o.Vacant() && o.Yielding != "":
 		return fmt.Sprintf("node %s is handing over chain %s", o.Node, ch.ID)
@@ -83,21 +83,24 @@ func (c *Cluster) ownerUnsettled(v *fsm.View, ch *placement.Chain) string {
 	return ""
 }
 
-// lingersMax limits the reports of calls of Own that linger. A service that does it, does it for every chain.
-const lingersMax = 10
+// lateOwnReportsMax limits how many calls of Own are reported for returning late. A service with that bug usually has
+// it for every chain.
+const lateOwnReportsMax = 10
 
-// lingers reports a call of Own that has outlived the start of its successor.
-func (c *Cluster) lingers(err error) {
+// reportLateOwn reports a call of Own that was still running when the chain's next owner started.
+func (c *Cluster) reportLateOwn(err error) {
 	switch {
-	case c.lingered.Add(1) > lingersMax:
+	case c.lateOwnCalls.Add(1) > lateOwnReportsMax:
 	case c.opts.StrictOwners:
 		c.failf("%v", err)
 	default:
-		c.t.Logf("after %s: %v; Options.StrictOwners makes that a failure", age(time.Now()), err)
+		c.t.Logf("after %s: %v; Options.StrictOwners makes that a failure", formatElapsed(time.Now()), err)
 	}
 }
 
-// checkOwners checks no-orphaned-chain. While a node is impaired, nothing is expected of it.
+// checkOwners checks that no database has two primaries, and the invariant no-orphaned-chain: a chain that can
+// have an owner gets one in time. A node that is down or cannot store the leader's entries is not expected to
+// own.
 func (c *Cluster) checkOwners() {
 	c.checkPrimaries()
 	leader := c.Leader()
@@ -142,7 +145,7 @@ func (c *Cluster) workingVoters(i int) (count int) {
 	}
 	for _, m := range c.all() {
 		s, ok := m.status()
-		if ok && votes[s.Instance] && c.canReplicate(i, m) && !m.process().ending() {
+		if ok && votes[s.Instance] && c.canReplicate(i, m) && !m.process().isEnding() {
 			count++
 		}
 	}

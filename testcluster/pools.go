@@ -52,7 +52,7 @@ func (c *Cluster) WaitWorker(chain string, except ...*Worker) *Worker {
 func (c *Cluster) poolsUnsettled(v *fsm.View, leader int) (why string) {
 	sessions := map[placement.NodeID]*Worker{}
 	for _, w := range c.Workers() {
-		if pool := v.Pool(w.pool); pool == nil || pool.Deleted || !w.Running() || !c.reaches(w, leader) {
+		if pool := v.Pool(w.pool); pool == nil || pool.Deleted || !w.Running() || !c.canReachLeader(w, leader) {
 			continue
 		}
 		if v.WorkerAt(w.Node()) == nil {
@@ -84,8 +84,8 @@ func (c *Cluster) poolsUnsettled(v *fsm.View, leader int) (why string) {
 	return why
 }
 
-// awaitsGrant reports whether one of the sessions can get a vacant chain without a change by the test. The
-// waits after a restore or a mass failure end by themselves.
+// awaitsGrant reports whether one of the workers can get the vacant chain without help from the test. The hold
+// after a restore and the pool's brake do not count as obstacles, because both expire.
 func awaitsGrant(v *fsm.View, id placement.ChainID, sessions map[placement.NodeID]*Worker) bool {
 	chain := v.Chain(id)
 	for node := range sessions {
@@ -100,8 +100,8 @@ func awaitsGrant(v *fsm.View, id placement.ChainID, sessions map[placement.NodeI
 	return false
 }
 
-// reaches reports whether a worker can talk to a node that can talk to the leader.
-func (c *Cluster) reaches(w *Worker, leader int) bool {
+// canReachLeader reports whether a worker can talk to a node that can talk to the leader.
+func (c *Cluster) canReachLeader(w *Worker, leader int) bool {
 	return !w.paused() && slices.ContainsFunc(c.all(), func(m *member) bool {
 		c.mu.Lock()
 		isCut := w.cuts[cut{m.number, false}] || w.cuts[cut{m.number, true}]
@@ -114,7 +114,7 @@ func (c *Cluster) reaches(w *Worker, leader int) bool {
 func (c *Cluster) checkWorkerEnds() {
 	c.t.Helper()
 	for _, w := range c.Workers() {
-		if !w.Running() && !w.expected {
+		if !w.Running() && !w.endExpected {
 			c.failf("worker %s has ended by itself: %v", w, w.Ended())
 		}
 	}

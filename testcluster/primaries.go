@@ -11,7 +11,7 @@ import (
 // primaries returns the running nodes whose copies of a database let clients in.
 func (c *Cluster) primaries(chain placement.ChainID) (nodes []int) {
 	for _, m := range c.all() {
-		if a := m.present(); m.adapter.Load() && m.running() && a != nil && a.Node() != nil {
+		if a := m.lastAgent(); m.adapter.Load() && m.running() && a != nil && a.Node() != nil {
 			if _, ok := a.Node().Serves(chain); ok {
 				nodes = append(nodes, m.number)
 			}
@@ -20,7 +20,7 @@ func (c *Cluster) primaries(chain placement.ChainID) (nodes []int) {
 	return nodes
 }
 
-// checkPrimaries checks one-owner for the databases.
+// checkPrimaries checks the invariant one-owner for databases: at most one copy serves clients.
 func (c *Cluster) checkPrimaries() {
 	for _, m := range c.all() {
 		if !m.adapter.Load() || !m.running() {

@@ -8,8 +8,9 @@ import (
 	"time"
 )
 
-// age formats a fake time as the seconds since the bubble started, which is always at the start of the year 2000.
-func age(at time.Time) string {
+// formatElapsed formats a fake time as the seconds since the bubble started, which is always at the start of
+// the year 2000.
+func formatElapsed(at time.Time) string {
 	return fmt.Sprintf("%.3fs", at.Sub(time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)).Seconds())
 }
 
@@ -33,22 +34,22 @@ func (j *journal) String() string {
 func (c *Cluster) note(format string, args ...any) {
 	c.notes.mu.Lock()
 	defer c.notes.mu.Unlock()
-	fmt.Fprintf(&c.notes.lines, "%11s  %s\n", age(time.Now()), fmt.Sprintf(format, args...))
+	fmt.Fprintf(&c.notes.lines, "%11s  %s\n", formatElapsed(time.Now()), fmt.Sprintf(format, args...))
 }
 
-// role returns what the journal adds to the name of node i.
-func (c *Cluster) role(i int) string {
+// leaderSuffix returns what the journal adds to the name of node i.
+func (c *Cluster) leaderSuffix(i int) string {
 	if c.Leader() == i {
 		return ", the leader"
 	}
 	return ""
 }
 
-// failf fails the test, and lets it go on. Any goroutine may call it.
+// failf marks the test as failed without stopping it. Any goroutine may call it.
 func (c *Cluster) failf(format string, args ...any) {
 	c.t.Helper()
-	c.logs.mark()
-	c.t.Errorf("after %s: %s", age(time.Now()), fmt.Sprintf(format, args...))
+	c.logs.freeze()
+	c.t.Errorf("after %s: %s", formatElapsed(time.Now()), fmt.Sprintf(format, args...))
 }
 
 // runPattern returns the argument of -run that selects exactly one test.

@@ -19,8 +19,8 @@ import (
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
-// serviceStopMax is how long a service may take to return after its node has ended.
-const serviceStopMax = time.Minute
+// serviceTimeout is how long a service may take to return after its node has ended.
+const serviceTimeout = time.Minute
 
 // Host is a node's machine, as one process of your service sees it; see [Options].Service. When that process has
 // ended, its listeners and connections are closed, and it gets no new ones.
@@ -30,21 +30,21 @@ type Host struct {
 	Dir string
 	// IP is the address of the machine. After a restart, it may be another one.
 	IP string
-	// Config is that of the node, after [Options].Config. Set its Adapter, Runner, Own, Scorer or ServiceAddr
-	// before you call Start.
+	// Config is the node's configuration, with [Options].Config applied. Set its Adapter, Runner, Own, Scorer or
+	// ServiceAddr before you call Start.
 	Config agent.Config
 
-	used       agent.Config // what Config was at Start
-	cluster    *Cluster
-	member     *member
-	network    transport.Network
-	configured chan struct{} // closed by Start
-	started    chan struct{} // closed when agent is set
-	agent      *agent.Agent
-	cancel     context.CancelFunc
-	offline    atomic.Bool   // the process has no network any more
-	done       chan struct{} // closed when the service has returned err
-	err        error
+	configAtStart agent.Config // what Config was at Start
+	cluster       *Cluster
+	member        *member
+	network       transport.Network
+	configured    chan struct{} // closed by Start
+	started       chan struct{} // closed when agent is set
+	agent         *agent.Agent
+	cancel        context.CancelFunc
+	offline       atomic.Bool   // the process has no network any more
+	done          chan struct{} // closed when the service has returned, and err is set
+	err           error
 }
 
 // Start starts the node with h.Config, and returns it. Call it once. It does not wait until the node is ready.
@@ -53,7 +53,7 @@ func (h *Host) Start() *agent.Agent {
 	if chans.Closed(h.configured) {
 		panic("testcluster: Host.Start was called twice")
 	}
-	h.used = h.Config
+	h.configAtStart = h.Config
 	close(h.configured)
 	<-h.started
 	if h.agent == nil { // the configuration is invalid, and the test has failed
@@ -152,16 +152,16 @@ func (c *Cluster) startService(m *member, cfg agent.Config) *Host {
 	case <-h.configured:
 	case <-h.done:
 		c.t.Fatalf("testcluster: the service of node %s has returned before it called Start: %v", m.name, h.err)
-	case <-time.After(serviceStopMax):
+	case <-time.After(serviceTimeout):
 		cancel()
-		c.t.Fatalf("testcluster: the service of node %s has not called Start within %v", m.name, serviceStopMax)
+		c.t.Fatalf("testcluster: the service of node %s has not called Start within %v", m.name, serviceTimeout)
 	}
 	return h
 }
 
 // end ends the service after its node, and closes what the service has left open.
 func (h *Host) end(failed bool) {
-	if failed { // a process exits then
+	if failed { // a real process would exit at once, so cut the network first
 		h.offline.Store(true)
 		h.cluster.closeSockets(h.member)
 	}
@@ -169,8 +169,8 @@ func (h *Host) end(failed bool) {
 	select {
 	case <-h.done:
 		h.checkConfig()
-	case <-time.After(serviceStopMax):
-		h.cluster.failf("the service of node %s still runs %v after the end of its context", h.member.name, serviceStopMax)
+	case <-time.After(serviceTimeout):
+		h.cluster.failf("the service of node %s still runs %v after the end of its context", h.member.name, serviceTimeout)
 	}
 	h.offline.Store(true)
 	h.cluster.closeSockets(h.member)
@@ -179,7 +179,7 @@ func (h *Host) end(failed bool) {
 // powerOff is called before a process is killed. A goroutine cannot be killed, so the service will still run its
 // deferred calls. The returned function undoes what they write.
 func (h *Host) powerOff() (undo func()) {
-	synctest.Wait() // nobody is writing
+	synctest.Wait() // wait until no goroutine is in the middle of a write
 	h.offline.Store(true)
 	saved := h.Dir + "-killed"
 	err := copyDir(saved, h.Dir)

@@ -13,25 +13,26 @@ import (
 
 // Time limits and intervals, in fake time.
 const (
-	leaderMax  = 30 * time.Second
-	settleMax  = 20 * time.Minute // copies are lost after a minute, and backoffs take longer
-	quietFor   = 2 * time.Second  // four reconciliations of the leader
-	waitStep   = 5 * time.Millisecond
-	settleStep = 50 * time.Millisecond
-	verifyMax  = time.Second
+	leaderTimeout = 30 * time.Second
+	settleTimeout = 20 * time.Minute // copies are lost after a minute, and backoffs take longer
+	quietFor      = 2 * time.Second  // Settle needs this long without a decision: four rounds of the leader
+	waitStep      = 5 * time.Millisecond
+	settleStep    = 50 * time.Millisecond
+	verifyTimeout = time.Second
 )
 
-// WaitFor waits until ok returns true. If that takes longer than most, it fails the test
-// with what.
+// WaitFor waits until ok returns true, and fails the test on a timeout. most is the timeout, in fake time.
+// what describes the condition in the failure message.
 func (c *Cluster) WaitFor(what string, most time.Duration, ok func() bool) {
 	c.t.Helper()
 	if !poll(most, waitStep, ok) {
-		c.awaited.Store(what)
+		c.failedWait.Store(what)
 		c.t.Fatalf("timeout after %v: %s", most, what)
 	}
 }
 
-// poll calls ok after each step, and reports whether it has returned true within most.
+// poll calls ok repeatedly, and sleeps for step between calls. It reports whether ok returned true before the
+// timeout, most.
 func poll(most, step time.Duration, ok func() bool) bool {
 	for began := time.Now(); !ok(); time.Sleep(step) {
 		if time.Since(began) >= most {
@@ -45,16 +46,16 @@ func poll(most, step time.Duration, ok func() bool) bool {
 func (c *Cluster) WaitLeader() int {
 	c.t.Helper()
 	leader := 0
-	c.WaitFor("a leader", leaderMax, func() bool {
+	c.WaitFor("a leader", leaderTimeout, func() bool {
 		leader = c.Leader()
-		return leader != 0 && c.confirmed(leader)
+		return leader != 0 && c.isConfirmedLeader(leader)
 	})
 	return leader
 }
 
-// confirmed reports whether a quorum confirms that node i is the leader.
-func (c *Cluster) confirmed(i int) bool {
-	ctx, cancel := context.WithTimeout(context.Background(), verifyMax)
+// isConfirmedLeader reports whether a quorum confirms that node i is the leader.
+func (c *Cluster) isConfirmedLeader(i int) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), verifyTimeout)
 	defer cancel()
 	_, err := c.Node(i).Node().Read(ctx, cluster.Linearizable)
 	return err == nil
@@ -71,8 +72,8 @@ func (c *Cluster) Settle() {
 	began, calmSince, decided := time.Now(), time.Now(), placement.Revision(0)
 	for {
 		c.checkEnds()
-		leader, why := c.unsettled()
-		now := c.newest().Decided()
+		leader, why := c.whyUnsettled()
+		now := c.newestView().Decided()
 		if why != "" || now != decided {
 			calmSince, decided = time.Now(), now
 		}
@@ -80,26 +81,26 @@ func (c *Cluster) Settle() {
 			why = "the scheduler still makes decisions"
 		}
 		if why == "" {
-			why = c.lagging(leader)
+			why = c.whyLagging(leader)
 		}
 		if why == "" {
 			break
 		}
-		if time.Since(began) > settleMax {
-			c.awaited.Store(why)
-			c.t.Fatalf("not settled within %v: %s", settleMax, why)
+		if time.Since(began) > settleTimeout {
+			c.failedWait.Store(why)
+			c.t.Fatalf("not settled within %v: %s", settleTimeout, why)
 		}
 		time.Sleep(settleStep)
 	}
 	c.CheckSame()
 }
 
-// unsettled returns the leader, or why the cluster has not settled.
-func (c *Cluster) unsettled() (leader int, why string) {
+// whyUnsettled returns the leader, or why the cluster has not settled.
+func (c *Cluster) whyUnsettled() (leader int, why string) {
 	if leader = c.Leader(); leader == 0 {
 		return 0, "there is no leader"
 	}
-	v, able := c.View(leader), map[bool]int{} // by whether they have an adapter
+	v, able := c.View(leader), map[bool]int{} // eligible nodes, with (true) and without an adapter
 	for _, m := range c.all() {
 		if why := c.nodeUnsettled(v, leader, m); why != "" {
 			return 0, why
@@ -155,8 +156,8 @@ func chainUnsettled(v *fsm.View, ch *placement.Chain, able int) string {
 	return fmt.Sprintf("chain %s is %s, with %d live copies of %d", ch.ID, health, v.LiveCount(ch), ch.Spec.Desired)
 }
 
-// lagging returns which reachable node has not applied the leader's last entry, or "".
-func (c *Cluster) lagging(leader int) string {
+// whyLagging returns which reachable node has not applied the leader's last entry, or "".
+func (c *Cluster) whyLagging(leader int) string {
 	index := c.View(leader).Index
 	for _, m := range c.all() {
 		if got := m.view().Index; m.running() && c.Connected(leader, m.number) && got != index {

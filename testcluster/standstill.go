@@ -34,8 +34,9 @@ var (
 	stackCreator = regexp.MustCompile(`created by (\S+) in goroutine (\d+)`)
 )
 
-// standstill explains why the time of a bubble does not pass. It never fails the test. It writes to standard error,
-// because Go prints the log of a test only when that ends.
+// standstill detects that simulated time has stopped in a synctest bubble, and prints the goroutines that
+// block it. It never fails the test. It writes to standard error, because Go prints a test's log only when the
+// test ends.
 type standstill struct {
 	test, bubble string
 	ticks        atomic.Int64 // grows while simulated time passes
@@ -51,7 +52,7 @@ func watchStandstill(test string) *standstill {
 		return s
 	}
 	s.bubble = header[3]
-	s.ticks.Add(1) // publishes the fields to check
+	s.ticks.Add(1) // the atomic write makes the fields above visible to the method check
 	// A goroutine or a timer that starts here would belong to the bubble, and stand still with it. A cleanup runs
 	// outside of every bubble, so its timers are real.
 	runtime.AddCleanup(new(*int), (*standstill).check, s)
@@ -59,7 +60,8 @@ func watchStandstill(test string) *standstill {
 	return s
 }
 
-// check prints what blocks unless simulated time passes soon. Otherwise it checks again.
+// check waits for standstillAfter in real time, in the background. If simulated time has not advanced by then,
+// it prints the blocking goroutines. Otherwise it starts over.
 func (s *standstill) check() {
 	ticks := s.ticks.Load()
 	time.AfterFunc(standstillAfter, func() {
@@ -83,12 +85,12 @@ func (s *standstill) blockers() string {
 		if len(header) == 0 || header[3] != s.bubble || strings.Contains(header[2], "(durable)") {
 			continue
 		}
-		where := usersLine(stack)
+		where := innermostUserLine(stack)
 		if creator := stackCreator.FindStringSubmatch(stack); where == "" && creator != nil {
 			_, parent, _ := strings.Cut(all, "\n\ngoroutine "+creator[2]+" ")
 			parent, _, _ = strings.Cut(parent, "\n\n")
 			where = fmt.Sprintf("started by %s, whose caller is now at %s",
-				creator[1], cmp.Or(usersLine(parent), "no line of yours"))
+				creator[1], cmp.Or(innermostUserLine(parent), "no line of yours"))
 		}
 		lines = append(lines, fmt.Sprintf("  %s: %s\n", header[2], where))
 	}
@@ -97,8 +99,8 @@ func (s *standstill) blockers() string {
 	return strings.Join(lines[:min(len(lines), blockersShown)], "")
 }
 
-// usersLine returns the innermost line of a stack that is in a test or in the tested module, or "".
-func usersLine(stack string) string {
+// innermostUserLine returns the innermost line of a stack that is in a test or in the tested module, or "".
+func innermostUserLine(stack string) string {
 	module := "main."
 	if info, ok := debug.ReadBuildInfo(); ok {
 		module = cmp.Or(info.Main.Path, module)

@@ -15,8 +15,8 @@ func (c *Cluster) warnf(format string, args ...any) {
 	}
 }
 
-// checkScorer reports the first panic of a scorer. The node survives it, so the test might never notice. Only the
-// leader has the stack, and forgets it with its term.
+// checkScorer reports the first panic of a scorer. The node recovers from the panic, so the test might never
+// notice. Only the leader has the stack trace, and discards it when its term ends.
 func (c *Cluster) checkScorer() {
 	leader := c.Leader()
 	if leader == 0 {
@@ -27,7 +27,7 @@ func (c *Cluster) checkScorer() {
 		return
 	}
 	f := scoring.Find(node.ScorerReport().Faults, scoring.FaultPanic)
-	if f == nil || c.panicked.Swap(true) {
+	if f == nil || c.scorerPanicked.Swap(true) {
 		return
 	}
 	stack := f.Stack[strings.Index(f.Stack, "\npanic(")+1:]
@@ -39,9 +39,10 @@ func (c *Cluster) checkScorer() {
 	}
 }
 
-// checkConfig warns if the service has changed its Config too late. The service must have returned.
+// checkConfig warns if the service changed h.Config after Start, when changes have no effect. The service must
+// have returned.
 func (h *Host) checkConfig() {
-	for field, was := range reflect.ValueOf(h.used).Fields() {
+	for field, was := range reflect.ValueOf(h.configAtStart).Fields() {
 		is := reflect.ValueOf(h.Config).FieldByIndex(field.Index)
 		same := true
 		switch was.Kind() {

@@ -19,21 +19,21 @@ import (
 // Worker is one process of a pool, on a machine of its own. It cannot be restarted: start another one.
 // Methods that cause faults must be called by the test's goroutine.
 type Worker struct {
-	c       *Cluster
-	host    string
-	cfg     worker.Config // as the test gave it, for a replacement
-	pool    placement.PoolID
-	process *worker.Worker
-	cancel  context.CancelFunc
-	done    chan struct{} // closed when Run has returned err
-	err     error
-	frozen  atomic.Int64 // what its clock shows during a pause; 0 = there is none
+	c        *Cluster
+	host     string
+	cfg      worker.Config // the test's original configuration, kept to start a replacement
+	pool     placement.PoolID
+	process  *worker.Worker
+	cancel   context.CancelFunc
+	done     chan struct{} // closed when Run has returned, and err is set
+	err      error
+	frozenAt atomic.Int64 // the time at which Pause froze the worker's clock; 0 = not paused
 
-	cuts     map[cut]bool // guarded by Cluster.mu
-	expected bool         // the test knows that it has ended
+	cuts        map[cut]bool // guarded by Cluster.mu
+	endExpected bool         // the test knows that it has ended
 }
 
-// cut is one direction between a worker and a node.
+// cut identifies one direction of the link between a worker and a node.
 type cut struct {
 	node     int
 	toWorker bool
@@ -70,14 +70,14 @@ func (c *Cluster) startWorker(cfg worker.Config, wrap func(http.RoundTripper) ht
 		cfg.Own = w.watch(cfg.Own)
 	}
 	cfg.Name, cfg.Logger = cmp.Or(cfg.Name, w.host), cmp.Or(cfg.Logger, c.logs.logger(w.host))
-	cfg.HTTPClient, cfg.Awake = &http.Client{Transport: wrap(tr)}, w.awake
+	cfg.HTTPClient, cfg.Awake = &http.Client{Transport: wrap(tr)}, w.leaseClock
 	var err error
 	if w.process, err = worker.New(cfg); err != nil {
 		c.t.Fatalf("testcluster: StartWorker: %v", err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	w.cancel = cancel
-	w.change(func() { c.workers = append(c.workers, w) })
+	w.updateFaults(func() { c.workers = append(c.workers, w) })
 	go func() { // close, Kill or Stop waits for done
 		defer close(w.done)
 		w.err = w.process.Run(ctx)
@@ -86,17 +86,19 @@ func (c *Cluster) startWorker(cfg worker.Config, wrap func(http.RoundTripper) ht
 	return w
 }
 
-// watch returns a service that does the same as own and is checked.
+// watch wraps an Own function so that the cluster checks its calls against the ownership invariants.
 func (w *Worker) watch(own holder.Own) holder.Own {
 	own = w.c.services.Watch(placement.NodeID(w.host), own)
 	return func(ctx context.Context, o holder.Ownership) error {
-		pool := w.c.newest().Pool(w.pool)
+		pool := w.c.newestView().Pool(w.pool)
 		w.c.services.MayOverlap(o.Chain, pool != nil && pool.OnSilence == placement.SilenceContinue)
 		return own(ctx, o)
 	}
 }
 
-func (w *Worker) awake() time.Duration { return cmp.Or(time.Duration(w.frozen.Load()), awake()) }
+func (w *Worker) leaseClock() time.Duration {
+	return cmp.Or(time.Duration(w.frozenAt.Load()), leaseClock())
+}
 
 // String returns the name of the worker's machine, which its log lines have: w1, w2 and so on.
 func (w *Worker) String() string { return w.host }
@@ -153,7 +155,7 @@ func (w *Worker) end() {
 // itself and Ended is not called.
 func (w *Worker) Ended() error {
 	<-w.done
-	w.expected = true
+	w.endExpected = true
 	return w.err
 }
 
@@ -164,19 +166,19 @@ func (w *Worker) Ended() error {
 func (w *Worker) Pause() {
 	w.c.note("Pause worker %s", w)
 	w.c.services.Pause(placement.NodeID(w.host))
-	w.change(func() { w.frozen.CompareAndSwap(0, int64(awake())) })
+	w.updateFaults(func() { w.frozenAt.CompareAndSwap(0, int64(leaseClock())) })
 }
 
-// Resume ends a pause. The worker's clock has counted it.
+// Resume ends a pause. The worker's clock jumps forward by the length of the pause.
 func (w *Worker) Resume() {
 	if w.paused() {
 		w.c.note("Resume worker %s", w)
-		w.change(func() { w.frozen.Store(0) })
+		w.updateFaults(func() { w.frozenAt.Store(0) })
 		w.c.services.Resume(placement.NodeID(w.host))
 	}
 }
 
-func (w *Worker) paused() bool { return w.frozen.Load() != 0 }
+func (w *Worker) paused() bool { return w.frozenAt.Load() != 0 }
 
 // Partition stops all traffic between the worker and these nodes, or all nodes if none is given, in
 // addition to earlier cuts. [Worker.Heal] and [Cluster.Heal] end it.
@@ -199,7 +201,7 @@ func (w *Worker) CutAnswers(nodes ...int) {
 
 // Heal ends all cuts of this worker.
 func (w *Worker) Heal() {
-	w.change(func() {
+	w.updateFaults(func() {
 		if len(w.cuts) > 0 {
 			w.c.note("Heal worker %s", w)
 		}
@@ -207,7 +209,8 @@ func (w *Worker) Heal() {
 	})
 }
 
-// addCuts cuts the given directions between the worker and some nodes, on behalf of a method.
+// addCuts cuts the given directions between the worker and some nodes. method is the caller's name, for the
+// journal.
 func (w *Worker) addCuts(method string, nodes []int, toWorker ...bool) {
 	w.c.t.Helper()
 	if len(nodes) == 0 {
@@ -217,21 +220,21 @@ func (w *Worker) addCuts(method string, nodes []int, toWorker ...bool) {
 	for _, i := range nodes {
 		for _, direction := range toWorker {
 			way := cut{w.c.member(i).number, direction}
-			w.change(func() { w.cuts[way] = true })
+			w.updateFaults(func() { w.cuts[way] = true })
 		}
 	}
 }
 
-// change changes the faults, and applies them to the network.
-func (w *Worker) change(do func()) {
+// updateFaults runs the callback while it holds Cluster.mu, and then applies the current faults to the network.
+func (w *Worker) updateFaults(do func()) {
 	w.c.mu.Lock()
 	defer w.c.mu.Unlock()
 	do()
-	w.c.cut()
+	w.c.applyCuts()
 }
 
-// cut applies the worker's faults to the network. The caller must hold Cluster.mu.
-func (w *Worker) cut() {
+// applyCuts applies the worker's faults to the network. The caller must hold Cluster.mu.
+func (w *Worker) applyCuts() {
 	for _, m := range w.c.members {
 		paused := m.paused || w.paused()
 		if paused || w.cuts[cut{m.number, false}] {

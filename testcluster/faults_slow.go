@@ -14,8 +14,8 @@ func (c *Cluster) SlowDisk(i int, takes time.Duration) {
 	c.member(i).disk.takes.Store(int64(takes))
 }
 
-// FlawLink makes the streams of node i suffer as on a broken link: with probability loss, what is sent
-// arrives only after a retransmission, and what is longer than mtu bytes does not arrive. Zeros end it.
+// FlawLink simulates a faulty link for the streams of node i. With probability loss, a write arrives only
+// after a retransmission. A write longer than mtu bytes does not arrive. FlawLink(i, 0, 0) ends the fault.
 func (c *Cluster) FlawLink(i int, loss float64, mtu int) {
 	c.t.Helper()
 	c.note("FlawLink n%d: loss %.2g, MTU %d", i, loss, mtu)

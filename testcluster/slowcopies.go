@@ -10,8 +10,8 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// slowCopies is a runner whose new copies take longer; see [Options].CopyTime. It has all optional methods, and
-// does what the holder loop does where the runner lacks one.
+// slowCopies wraps a Runner so that new copies take longer; see [Options].CopyTime. It implements all optional
+// interfaces of a Runner. Where the wrapped Runner lacks one, it falls back as holder.Loop would.
 type slowCopies struct {
 	holder.Runner
 	takes time.Duration

@@ -136,3 +136,31 @@ func TestAllVotersStopTogether(t *testing.T) {
 		wantVoting(t, c, standbys...)
 	})
 }
+
+// S16: the cluster moves to another zone. The old machines are stopped faster than the leader replaces dead voters.
+func TestVotersMoveToAnotherZone(t *testing.T) {
+	t.Parallel()
+	for _, maxVoters := range []int{3, 5} {
+		for _, gap := range []time.Duration{time.Millisecond, 3 * time.Second} {
+			synctest.Test(t, func(t *testing.T) {
+				t.Logf("at most %d voters, stopped %v apart", maxVoters, gap)
+				c := testcluster.Start(t, testcluster.Options{Nodes: 3, Zones: strings.Fields("a a a b b b")})
+				if _, err := c.Client().PatchConfig(t.Context(), map[string]any{"max_voters": maxVoters}); err != nil {
+					t.Fatal(err)
+				}
+				added := []int{c.Add(), c.Add(), c.Add()}
+				c.Advance(15 * time.Second)
+				var stops sync.WaitGroup
+				for i := 1; i <= 3; i++ {
+					stops.Go(func() { c.Stop(i) })
+					c.Advance(gap)
+				}
+				stops.Wait()
+				c.Advance(5 * time.Second)
+				if leader := c.WaitLeader(); !slices.Contains(added, leader) {
+					t.Errorf("n%d leads", leader)
+				}
+			})
+		}
+	}
+}

@@ -22,7 +22,8 @@ func (k *Voters) Stops(process placement.Incarnation, now placement.Time) {
 //
 // Most stops are restarts, and nothing brings a vote back afterwards. So a hand-over must leave the cluster as safe
 // as it was. The only voter keeps its vote, because the operator relies on that machine. With voters in the zones
-// a, a and b, no vote goes from a to b, because the loss of b would then stop the cluster.
+// a, a and b, no vote goes from a to b, because the loss of b would then stop the cluster. The exception
+// is a stop that would end the quorum at once, as when the machines of a are replaced by machines in b.
 func (k *Voters) HandOver(
 	view *fsm.View, servers []Server, instance string, now placement.Time,
 ) (changes []voters.Change, wait bool) {
@@ -55,11 +56,12 @@ func (k *Voters) HandOver(
 	const reason = "it is stopping"
 	input.Servers[at].Unfit = reason
 	leads := instance == k.leader
+	keepZones := !strandsServers(input.Servers, instance)
 	for i, s := range input.Servers {
 		switch {
 		case s.Voter:
-		case s.Zone != node.Zone && byZone[s.Zone] == count/2: // one more vote would give its zone the majority
-			input.Servers[i].Away = true
+		case keepZones && s.Zone != node.Zone && byZone[s.Zone] == count/2:
+			input.Servers[i].Away = true // one more vote would give its zone the majority
 		default:
 			wait = true
 		}
@@ -72,4 +74,13 @@ func (k *Voters) HandOver(
 		changes = []voters.Change{change, {Action: voters.Demote, ID: instance, Reason: reason}}
 	}
 	return changes, wait || count%2 == 0 // with an even number of voters, another change is under way
+}
+
+// strandsServers reports whether the stop of an instance would leave three or more servers running without a quorum.
+// If fewer are left, the whole cluster is probably being stopped.
+func strandsServers(servers []voters.Server, instance string) bool {
+	staying := slices.DeleteFunc(slices.Clone(servers), func(s voters.Server) bool {
+		return s.ID == instance || !s.Healthy || s.Away
+	})
+	return len(staying) >= 3 && 2*countVoters(staying) <= countVoters(servers)
 }

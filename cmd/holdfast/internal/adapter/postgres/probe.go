@@ -46,6 +46,9 @@ type prober struct {
 	shortSince time.Time // since when every probe has blamed the machine; zero = the last one did not
 	libraries  []string  // that the last probe was to load
 	loaded     []string  // that the last successful probe has loaded
+
+	processes     int // that the server had when the last probe began
+	processesPeak int // the most with which a probe has succeeded
 }
 
 // probeConfig describes the session of a probe. As a WAL sender, it takes none of max_connections from the clients,
@@ -128,6 +131,9 @@ func (s *server) pollProbe(ctx context.Context, leads bool) error {
 				p.libraries = librariesIn(rows)
 			}
 		}
+		if rows, err := s.query(ctx, processesSQL); err == nil {
+			p.processes = len(rows)
+		}
 		p.start(session)
 	}
 	if p.failures < probeFailuresMax {
@@ -155,12 +161,17 @@ func (p *prober) blamesMachine(err error) bool {
 	if errors.Is(err, errNoLibrary) {
 		return slices.Equal(p.libraries, p.loaded)
 	}
-	return isBroken(err) || isShortage(err)
+	return isBroken(err) || (isShortage(err) && !p.loadHasGrown())
 }
+
+// loadHasGrown reports whether the server has many processes, and more than ever with a successful probe. Then the
+// clients themselves have reached a limit of the machine, and would reach it on the next primary too.
+func (p *prober) loadHasGrown() bool { return p.processes > max(p.processesPeak, fewProcesses) }
 
 func (p *prober) note(err error) {
 	if err == nil {
 		p.loaded = p.libraries
+		p.processesPeak = max(p.processesPeak, p.processes)
 	}
 	if hasCode(err, codeTooManyConnections) { // replicas and backups have all slots, which says nothing
 		err = nil
@@ -202,10 +213,12 @@ func (c *controller) checkSessions(ctx context.Context, step holder.Step) error 
 		return nil
 	}
 	err := s.pollProbe(ctx, leads)
+	needsSuccessor := leads && errors.Is(err, errLongShortage) // a restart would only end the sessions that work
+	mustAct := isBroken(err) && (!needsSuccessor || len(step.Attach) > 0)
 	switch {
-	case isBroken(err) && leads:
+	case mustAct && leads:
 		return fmt.Errorf("no new session can begin: %w", err)
-	case isBroken(err):
+	case mustAct:
 		c.warnings.event("restarted the server, because no new session could begin: " + err.Error())
 		return c.start(ctx, step)
 	case err != nil && leads:

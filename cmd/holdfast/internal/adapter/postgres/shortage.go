@@ -18,6 +18,12 @@ import (
 // failover would also end the sessions that still work.
 const shortageMax = 15 * time.Second
 
+// fewProcesses is a number of server processes that every sound machine can run. An idle server has about eight.
+const fewProcesses = 20
+
+// processesSQL returns a row for each process of the server.
+const processesSQL = "SELECT pg_catalog.pg_stat_get_backend_idset()"
+
 var (
 	errLongShortage = errors.New("every attempt has failed for " + shortageMax.String())
 	errNoLibrary    = errors.New("cannot load session_preload_libraries")

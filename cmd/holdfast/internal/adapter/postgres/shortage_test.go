@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgconn"
 	"golang.org/x/sys/unix"
 )
 
@@ -22,13 +23,13 @@ func (n *node) limit(resource int, value uint64) (lift func()) {
 }
 
 // keepServing fails the test if a step of the primary fails within a time.
-func (n *node) keepServing(replica *node, d time.Duration) {
+func (n *node) keepServing(d time.Duration, replicas ...*node) {
 	n.t.Helper()
 	steps := time.NewTicker(200 * time.Millisecond)
 	defer steps.Stop()
 	for began := time.Now(); time.Since(began) < d; <-steps.C {
 		n.probeNow()
-		_, err := n.doWithin(patience, n.servingStep(replica))
+		_, err := n.doWithin(patience, n.servingStep(replicas...))
 		check(n.t, err)
 	}
 }
@@ -57,10 +58,41 @@ func TestSpikesCostNoPrimary(t *testing.T) {
 	a, b := nodes[0], nodes[1]
 	for range 2 {
 		lift := a.limit(unix.RLIMIT_NPROC, 1)
-		a.keepServing(b, 8*time.Second)
+		a.keepServing(8*time.Second, b)
 		lift()
-		a.keepServing(b, 2*time.Second)
+		a.keepServing(2*time.Second, b)
 	}
+}
+
+// TestGrownLoadCostsNoPrimary: a limit that the clients reach by opening more sessions causes no failover. A shortage
+// under a load that the machine has carried before does.
+func TestGrownLoadCostsNoPrimary(t *testing.T) {
+	t.Parallel()
+	nodes := newTenant(t, "ab", "max_connections = 40")
+	a, b := nodes[0], nodes[1]
+	for range fewProcesses {
+		a.session("postgres", "SELECT")
+	}
+	lift := a.limit(unix.RLIMIT_NPROC, 1)
+	a.keepServing(18*time.Second, b)
+	lift()
+	extra := []*pgconn.PgConn{a.session("postgres", "SELECT"), a.session("postgres", "SELECT")}
+	a.keepServing(3*time.Second, b)
+	for _, conn := range extra {
+		hangUp(conn)
+	}
+	a.limit(unix.RLIMIT_NPROC, 1)
+	a.awaitRefusal(b)
+}
+
+// TestShortageWithoutReplica: a primary that nothing can replace keeps its sessions, and warns.
+func TestShortageWithoutReplica(t *testing.T) {
+	t.Parallel()
+	a := newTenant(t, "ab", "")[0]
+	a.serve()
+	a.limit(unix.RLIMIT_NPROC, 1)
+	a.keepServing(18 * time.Second)
+	a.until(a.servingStep(), warns("new sessions"))
 }
 
 // TestLockedCatalogIsNoShortage: a session that waits for a client's lock does not count against the machine.
@@ -93,11 +125,11 @@ func TestLostLibrary(t *testing.T) {
 			} else {
 				a.admin("ALTER DATABASE postgres SET session_preload_libraries = plpgsql, " + literal(library))
 			}
-			a.keepServing(b, 3*time.Second)
+			a.keepServing(3*time.Second, b)
 			check(t, os.Remove(library))
 			a.awaitRefusal(b)
 			a.handOver(b)
-			b.keepServing(a, 18*time.Second)
+			b.keepServing(18*time.Second, a)
 			b.until(b.servingStep(a), warns("Extra.so"))
 		})
 	}

@@ -45,7 +45,9 @@ func (k *ids) idIn(legend string) string {
 	id, best := legend, chainlist.NoMatch
 	for _, pair := range labelPair.FindAllStringSubmatch(legend, -1) {
 		match := chainlist.MatchOf(pair[1])
-		winsTie := match == best && match >= chainlist.Sure && k.isUnknown(id) // as shard does over tenant
+		// Of tenant and shard, the label that names a chain wins. If neither does, shard wins.
+		isBetter := !k.isUnknown(pair[2]) || !strings.EqualFold(pair[1], "tenant")
+		winsTie := match == best && match >= chainlist.Sure && k.isUnknown(id) && isBetter
 		if (match > best || winsTie) && (match >= chainlist.Sure || !k.isUnknown(pair[2])) {
 			id = pair[2]
 			best = match

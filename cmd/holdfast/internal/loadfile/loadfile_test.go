@@ -140,6 +140,7 @@ func TestRefusals(t *testing.T) {
 		{"time,chain,load\n0s,c1,1\nsoon,c1,2", 0, `row 3, column 1: "soon" is neither a time`},
 		{"time,{chain=c2},{chain=c3}\n0s,1,2", time.Minute, `row 1, column 3: unknown chain "c3"`},
 		{"time,{tenant=a shard=c2},{tenant=a shard=c3}\n0s,1,2", time.Minute, `unknown chain "c3"`},
+		{"time,{shard=c2 tenant=a},{shard=c3 tenant=a}\n0s,1,2", time.Minute, `unknown chain "c3"`},
 		{"time,{tenant=c1 shard=0},{tenant=c1 shard=1}\n0s,1,2", time.Minute, `chain "c1" is also in`},
 		{"time,C2 load,C1 load\n0s,1,2", time.Minute, "letter case counts"},
 		{"1,2\n#N/A,4", time.Minute, `row 2, column 1: "#N/A" is not a number`},

@@ -3,6 +3,7 @@ package scorefile
 import (
 	"cmp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/chainlist"
@@ -34,6 +35,7 @@ func (r *reader) findChains(cluster Cluster) error {
 	if len(sure) > 1 {
 		rivals = sure
 	}
+	named := slices.DeleteFunc(slices.Clone(uncertain), (*column).numbersRows)
 	always := func([]cell) (bool, error) { return true, nil }
 	for _, rule := range []struct {
 		columns []*column
@@ -43,7 +45,7 @@ func (r *reader) findChains(cluster Cluster) error {
 		{r.columnsOf(chainlist.Exact), always, ""},
 		{rivals, byTexts(cluster.HasChain), ""},
 		{sure, always, ""},
-		{uncertain, byTexts(cluster.HasChain), "it names one; if the rows are for all chains, remove it"},
+		{named, byTexts(cluster.HasChain), "it names one; if the rows are for all chains, remove it"},
 		{uncertain, r.tellApart, "it tells rows apart; if the rows are for all chains, remove it"},
 		{
 			uncertain, byTexts(cluster.WasScored),
@@ -90,6 +92,24 @@ func (c *column) repeatsNodes() bool {
 	return !slices.ContainsFunc(c.cells, func(x cell) bool {
 		return x.text != "" && !strings.EqualFold(x.text, x.record.node)
 	})
+}
+
+// numbersRows reports whether c has a name such as id, and only counts the rows, from 0 or 1. If chains have numbers as
+// ids, such cells name some of them by chance.
+func (c *column) numbersRows() bool {
+	if c.match != chainlist.Vague || len(c.cells) < 2 {
+		return false
+	}
+	first := 1
+	if c.cells[0].text == "0" {
+		first = 0
+	}
+	for i, x := range c.cells {
+		if x.text != strconv.Itoa(first+i) {
+			return false
+		}
+	}
+	return true
 }
 
 // byTexts turns a method of [Cluster] into a test of cells.

@@ -187,6 +187,27 @@ func TestEvidence(t *testing.T) {
 	}
 }
 
+// numbered is a cluster whose chains have numbers as ids.
+type numbered struct{ shops }
+
+func (numbered) HasChain([]string) (bool, error) { return true, nil }
+
+// Row numbers are not taken for chains with numbers as ids, but other numbers are.
+func TestRowNumbers(t *testing.T) {
+	for text, want := range map[string]string{
+		"id,node,score\n1,n1,0\n2,n2,1":       "*",
+		"id,node,score\n1,n1,0\n2,n1,1":       "1",
+		"id,node,score\n7,n1,0\n3,n2,1":       "7",
+		"id,node,score\n1,n1,0\n1,n2,1":       "1",
+		"customer,node,score\n1,n1,0\n2,n2,1": "1",
+	} {
+		file, err := Read(strings.NewReader(text), "", numbered{})
+		if err != nil || file.Rows[0].Chain != want {
+			t.Errorf("%q gives %+v, %v; want the chain %s first", text, file, err, want)
+		}
+	}
+}
+
 // Of several columns, the one with the best evidence names the chains.
 func TestSeveralColumns(t *testing.T) {
 	for _, c := range []struct{ text, want string }{

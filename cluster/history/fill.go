@@ -20,10 +20,11 @@ func (s *Store) Block(index uint64) ([]byte, error) {
 		s.mu.Unlock()
 		return nil, nil
 	}
+	found := s.blocks[i] // seal may drop it from the list
 	if i == len(s.blocks)-1 {
 		s.seal() // the caller may ask for the rest of it later
 	}
-	b := *s.blocks[i]
+	b := *found
 	s.mu.Unlock()
 	if b.file == nil {
 		return b.encode()

@@ -260,3 +260,14 @@ func TestHangingDisk(t *testing.T) {
 		synctest.Wait() // the write goes on, and must end before its directory is removed
 	})
 }
+
+// A peer gets the newest block also while the store drops blocks because none reaches the disk.
+func TestBlockWhileQueueIsFull(t *testing.T) {
+	s := New(Config{Logger: hclog.NewNullLogger()})
+	for index := uint64(1); index <= queueMax+2; index++ {
+		s.add(index, index)
+		if data, err := s.Block(index); err != nil || data == nil {
+			t.Fatalf("block %d: %d bytes, %v", index, len(data), err)
+		}
+	}
+}

@@ -19,6 +19,7 @@ func (s *Server) findingsInput(v *fsm.View, status *api.ClusterStatus) *findings
 	in.Stretched = v.LeasesStretched && v.LeaseTTL() > placement.LeaseHeartbeats*v.Heartbeat.Timeout
 	self := placement.NodeID(status.Node)
 	recovery := lastRecovery(v)
+	facts := s.facts()
 	add := func(id placement.NodeID, n *placement.Node) bool {
 		if n.State != placement.NodeLeft {
 			in.Nodes = append(in.Nodes, findings.Node{
@@ -26,6 +27,7 @@ func (s *Server) findingsInput(v *fsm.View, status *api.ClusterStatus) *findings
 				Conditions: s.conditionsOf(n, self), QuarantineWhy: fsm.WhyQuarantined(n), Maintenance: renderMaintenance(n),
 				Unreachable: api.ClusterTime(n.Unreachable), Owners: ownedByDead(v, n), NonVoter: n.NonVoter, CanOwn: n.CanOwn(),
 				MustRejoin: mustRejoin(n, recovery), Suspects: relief.Suspects(&v.View, n),
+				WasFull: wasFull(v, facts, id),
 			})
 		}
 		return true
@@ -65,6 +67,16 @@ func (s *Server) findingsInput(v *fsm.View, status *api.ClusterStatus) *findings
 	}
 	in.Rebalancing = s.rebalancing(v)
 	return in
+}
+
+// nearlyFullBytes is the free space below which the volume of an adapter takes hardly any copy.
+const nearlyFullBytes = 128 << 20
+
+// wasFull reports whether a node without copies last found the volume of its adapter nearly full. The node's NoSpace
+// does not show that, because it ends with the last copy.
+func wasFull(v *fsm.View, facts placement.Facts, node placement.NodeID) bool {
+	sample, _ := facts.Sample(node)
+	return v.Usage(node).Ready == 0 && sample.RoomBytes > 0 && sample.RoomBytes < nearlyFullBytes
 }
 
 // lastRecovery returns the act of the last recovery of this cluster, or nil.

@@ -191,3 +191,26 @@ func TestStalledNode(t *testing.T) {
 		t.Errorf("the findings are %q, want %q", got, want)
 	}
 }
+
+// volumeRoom is the telemetry of a cluster in which the adapter of n1 has that many bytes of room.
+type volumeRoom struct {
+	Telemetry
+	bytes int64
+}
+
+func (r volumeRoom) Facts() placement.Facts {
+	samples := map[placement.NodeID]placement.Sample{"n1": {FreeBytes: r.bytes, RoomBytes: r.bytes}}
+	return placement.Facts{Samples: placement.TableOf(samples)}
+}
+
+// A full volume stays in the status after its last copy has left. An empty node with room is no finding.
+func TestEmptiedFullVolume(t *testing.T) {
+	_, s := newBackend(t).serve("n1")
+	for bytes, want := range map[int64]string{50 << 20: "node-full", 1 << 30: "", 0: ""} {
+		s.cfg.Telemetry = volumeRoom{s.cfg.Telemetry, bytes}
+		status := into[api.ClusterStatus](t, ask(t, s, "GET", "/v1/status", ""), http.StatusOK)
+		if got := kindsOf(&status); got != want {
+			t.Errorf("with %d bytes of room: findings %q, want %q", bytes, got, want)
+		}
+	}
+}

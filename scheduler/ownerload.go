@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/holdfast-cluster/holdfast/internal/chainset"
 	"github.com/holdfast-cluster/holdfast/placement"
@@ -262,6 +263,46 @@ func (l *ownerBalancer) isRelieved(node NodeID) bool {
 	return l.load(node) <= (1+ownerLoadBand/2)*l.mean
 }
 
+// isStarved reports whether node owns clearly less than its share of the counted chains.
+func (l *ownerBalancer) isStarved(node NodeID) bool {
+	share, band := l.share(node)
+	return share-l.weight[node] > band
+}
+
+// A node has been affected by moves if one of its first movedSample chains has moved within movedWithin, not counting
+// owner_cooldown.
+const (
+	movedSample = 32
+	movedWithin = 2 * time.Minute
+)
+
+// starvedByMoves returns the nodes that recent moves of copies have left with clearly less than their share.
+//
+// In a scale-out, n1 first hands over all but its share of 4 chains. Then two of those copies move away, and n2 and n3
+// become their owners. With 5 chains each they are not overloaded, so n1 would stay at 2. Without recent moves, such a
+// spread is left alone: a settled cluster stays settled.
+func (l *ownerBalancer) starvedByMoves() map[NodeID]bool {
+	if !l.byCount || l.view.OpenMoves.Balance > 0 {
+		return nil
+	}
+	starved := map[NodeID]bool{}
+	window := movedWithin + l.view.Config.OwnerCooldown
+	for _, node := range l.open {
+		if !l.isStarved(node) || l.isUnfitToOwn(l.view.Node(node)) {
+			continue
+		}
+		seen := 0
+		l.view.ChainsOn(node, func(c *placement.Chain, _ *placement.Holder) bool {
+			if c.Spec.Owned && c.LastRebalance != placement.Never && l.rules.Now < c.LastRebalance.Add(window) {
+				starved[node] = true
+			}
+			seen++
+			return !starved[node] && seen < movedSample
+		})
+	}
+	return starved
+}
+
 // shift moves weight from one node to another. The receiver is ignored if it does not take part in the balancing.
 func (l *ownerBalancer) shift(from, to NodeID, weight float64) {
 	l.weight[from] -= weight
@@ -338,11 +379,14 @@ func (p *ownerPass) planHandOvers(l *ownerBalancer) {
 	l.lag = p.Lag
 	nodes := slices.Clone(l.open)
 	slices.SortStableFunc(nodes, func(a, b placement.NodeID) int { return cmp.Compare(l.load(b), l.load(a)) })
-	begun := l.countOpenHandOvers()
+	starved := l.starvedByMoves()
+	begun := l.countOpenHandOvers(len(starved) > 0)
 	for _, node := range nodes {
 		left := handOversMax - begun[node]
 		goesOn := begun[node] > 0 && !l.isRelieved(node)
-		if left <= 0 || (!goesOn && !l.isOverloaded(node)) {
+		sheds := goesOn || l.isOverloaded(node)
+		canSpare := len(starved) > 0 && !l.isRelieved(node)
+		if left <= 0 || (!sheds && !canSpare) {
 			continue
 		}
 		for _, x := range l.ownedBy(node) {
@@ -350,7 +394,8 @@ func (p *ownerPass) planHandOvers(l *ownerBalancer) {
 				continue
 			}
 			next := l.successor(&x)
-			if next == "" {
+			feeds := starved[next] && l.isStarved(next)
+			if next == "" || (!sheds && !feeds) {
 				continue
 			}
 			p.plan.HandOvers = append(p.plan.HandOvers, OwnerHandOver{x.chain.ID, next, placement.YieldBalance})
@@ -364,17 +409,21 @@ func (p *ownerPass) planHandOvers(l *ownerBalancer) {
 }
 
 // countOpenHandOvers returns how many chains each overloaded node is already handing over, and credits these chains
-// to their next owners. It does nothing with measured loads, which already reflect open hand-overs.
-func (l *ownerBalancer) countOpenHandOvers() map[NodeID]int {
+// to their next owners. It does nothing with measured loads, which already reflect open hand-overs. With all,
+// it also credits the hand-overs of the other nodes.
+func (l *ownerBalancer) countOpenHandOvers(all bool) map[NodeID]int {
 	begun := map[NodeID]int{}
 	for _, node := range l.open {
-		if !l.byCount || !l.isOverloaded(node) {
+		overloaded := l.byCount && l.isOverloaded(node)
+		if !overloaded && !all {
 			continue
 		}
 		l.view.OwnedOn(node).Ascend("", func(id ChainID, _ struct{}) bool {
 			if o := l.view.Owner(id); o.Yielding != "" {
 				l.shift(node, o.To, 1)
-				begun[node]++
+				if overloaded {
+					begun[node]++
+				}
 			}
 			return true
 		})

@@ -356,3 +356,34 @@ func TestHandOversIgnoreNames(t *testing.T) {
 		t.Errorf("%d more hand-overs while the first ones are open", len(more))
 	}
 }
+
+// O12: a node that moves have left far below its share gets a chain, although no node is overloaded. The same spread
+// in a settled cluster stays.
+func TestNodeStarvedByMoves(t *testing.T) {
+	f := newFleet(t, 3)
+	f.create(placement.Spec{}, "a", 6, "n1", "n2", "n3")
+	f.settle()
+	f.silent["n1"] = true
+	f.create(placement.Spec{}, "b", 6, "n1", "n2", "n3")
+	f.settle()
+	f.Clock = f.Clock.Add(2 * time.Hour)
+	f.silent["n1"] = false
+	f.settle()
+	f.owns(0, 2, 5, 5)
+
+	for ago, want := range map[time.Duration]int{time.Second: 1, time.Hour: 0} {
+		view := f.Machine.View().View
+		chains := map[placement.ChainID]*placement.Chain{}
+		view.Chains.Ascend("", func(id placement.ChainID, c *placement.Chain) bool {
+			chains[id] = c.Clone()
+			chains[id].LastRebalance = f.Clock.Add(-ago)
+			return true
+		})
+		view.Chains = placement.TableOf(chains)
+		renewed := func(*placement.Node) bool { return true }
+		plan := scheduler.Owners(scheduler.OwnerInput{View: &view, Now: f.Clock, Balance: true, Renewed: renewed})
+		if len(plan.HandOvers) != want || (want > 0 && plan.HandOvers[0].To != "n1") {
+			t.Errorf("%v after the moves: hand-overs %v, want %d to n1", ago, plan.HandOvers, want)
+		}
+	}
+}

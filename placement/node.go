@@ -69,8 +69,9 @@ type Node struct {
 	// Listed is the lowest revision that an inventory must have to be trusted about copies for which the state has
 	// no holder. An older inventory may lack new copies, or contain dropped ones.
 	Listed Revision
-	// Surveyed is the revision at which the node began its last complete inventory. It is kept only
-	// for the built-in store, from feature level 6 on.
+	// Surveyed is the revision at which the node began its last complete inventory. It is kept for the
+	// built-in store from feature level 6 on. A runner has it from level 12 on, but only for its first inventory
+	// after a restore or recovery, and from level 13 on also for its first after joining.
 	Surveyed      Revision
 	Zone          string
 	Labels        Labels

@@ -70,8 +70,8 @@ func (o *Owner) BackedOff(node NodeID, now Time) *Backoff {
 }
 
 // RetryPause returns how long a chain stays vacant before it is granted again to a node that gave it up. The
-// pause applies when no other node can own the chain. It doubles with each failure, so that a service that
-// fails at once does not flood the Raft log with grants.
+// pause applies when all nodes that can own the chain have given it up. It doubles with each failure, up to
+// 10 s, so that a service that fails at once does not flood the Raft log with grants.
 func (b *Backoff) RetryPause() time.Duration {
 	return min(100*time.Millisecond<<min(b.Failures, 10), 10*time.Second)
 }

@@ -34,7 +34,8 @@ const (
 	ResourceNameLengthMax        = 64
 )
 
-// AmountOf returns a number as an amount, rounded up to a thousandth.
+// AmountOf returns a number as an amount, rounded to the nearest thousandth. A positive number gives at least
+// one thousandth.
 func AmountOf(f float64) (Amount, error) {
 	if !(f >= 0 && f <= AmountMax.Float()) {
 		return 0, fmt.Errorf("%v is not within 0..%v", f, AmountMax.Decimal())

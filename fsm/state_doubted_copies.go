@@ -7,7 +7,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// A copy may be erased only if the state can prove that it is obsolete. The state has no such proof for a
+// A copy may be erased only if the state can prove that it is obsolete. A lower epoch is no such proof for a
 // copy that was made before its node joined, or before a restore or recovery. This file identifies those
 // copies, so that they are kept and shown to the operator (docs/internals/rules.md#s38).
 //

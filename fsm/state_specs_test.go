@@ -63,7 +63,8 @@ func TestSpecFields(t *testing.T) {
 		for a := range versions {
 			for b := range versions {
 				if got := versions[a].Equal(versions[b]); got != (a == b || a > 0 && b > 0 && all.Field(i).Type.Kind() == reflect.Bool) {
-					t.Errorf("Spec.Equal in placement/chain.go ignores %s: versions %d and %d are equal: %t", all.Field(i).Name, a, b, got)
+					t.Errorf("Spec.Equal in placement/spec.go ignores %s: versions %d and %d are equal: %t",
+						all.Field(i).Name, a, b, got)
 				}
 			}
 		}

@@ -13,7 +13,8 @@ type PlanFunc = func(scheduler.Input, scheduler.Changes) scheduler.Plan
 // one for its rounds. It is not safe for concurrent use.
 //
 // The work of one pass is limited, so a large cluster needs several passes to cover all chains. After that, the
-// scheduler does not run again until its inputs change or a waiting chain is due.
+// scheduler does not run again until its inputs change or a waiting chain is due. With a volatile scorer, it also
+// runs every TickInterval.
 type Planning struct {
 	leader *Leader
 	run    PlanFunc

@@ -20,8 +20,8 @@ const (
 	hinge = 0.3
 
 	// leadMin is the margin, in bands, by which a copy's node must exceed the target after the target has got the
-	// copy. With a smaller margin, the copy is not below the default floor. Prices alone would exaggerate small
-	// differences in a zone that is far from the mean.
+	// copy. With a smaller margin, uneven load does not put the copy below the default floor. Prices alone would
+	// exaggerate small differences in a zone that is far from the mean.
 	leadMin = 0.4
 
 	// While measured loads vary, their averages are uncertain, and the last few per cent are not worth a copy.

@@ -20,5 +20,12 @@
 //
 // The tests of package agent cover it with whole nodes.
 //
+// # Chains that are saved all the time
+//
+// A PUT goes to write_copies holders. If a chain is saved all the time, its other holders may copy one version
+// after the other and never have the current one. After ten seconds a PUT goes to them, too, so that moves end. It
+// waits for them for a second (five for a large move, or as long as it has taken so far), and succeeds without
+// them. The node that has received it then leaves them out for 30 seconds.
+//
 // To run a node in your program, use package agent.
 package content

@@ -29,6 +29,9 @@ const (
 
 // TestSick measures what one sick machine does to the others, for examples/tenants and for etcd, and
 // prints a table. It asserts no times. HOLDFAST_SICK is how long each fault lasts; see `make sick`.
+//
+// Each of three network namespaces runs examples/tenants and an etcd member, with default timeouts. Clients write
+// through the healthy machines, and retry after a second.
 func TestSick(t *testing.T) {
 	length, err := time.ParseDuration(os.Getenv("HOLDFAST_SICK"))
 	switch {

@@ -23,4 +23,23 @@
 // with package shardtest, and then set [Config].Relocatable.
 //
 // Everything is safe for concurrent use. Each replica has one goroutine.
+//
+// # Full copies
+//
+// With [Config].Relocatable, a replica that needs all data builds a full copy in "data.new", beside the store's
+// directory "data", and replaces that whole directory. A crash at any step leaves the old copy or the new one.
+// Without the setting, a full copy goes through a spool file into one transaction of the open store, which can take
+// three times the shard's space. A spool file is also used, if it fits, after a transfer of over 10 s has broken
+// off, in case the store reads too slowly.
+//
+// # A volume that fails
+//
+// Every 2 s, each node writes one byte to the volume of its shards. If that fails, or hangs for 10 s, holdfast
+// status warns, and each primary there gives way. That needs acks + 1 replicas on sound volumes. Otherwise the
+// primary stays, and serves reads.
+//
+// # Room for full copies
+//
+// A node makes four full copies at a time, and those of up to 64 KiB have a queue of their own. So leave room for
+// its four largest shards once more. If the outdated copy is in the way, that is deleted after about two minutes.
 package shard

@@ -57,4 +57,11 @@
 //
 // After such a failure, a new worker also stays not ready while the cause is unknown. That wait lasts
 // for 20 s plus twice the time that the failed start took.
+//
+// # Retries
+//
+// A worker normally allows an overdue answer a third of its remaining lease (docs/internals/rules.md#w14). A Python
+// worker whose program keeps the interpreter busy allows three quarters, and shortens its wait by as much as its
+// answers are late. After silence or a 5xx, a worker prefers the other IP addresses of that server's name. With
+// only one server, it also takes a new connection, so that a TCP balancer can choose another node.
 package worker

@@ -22,4 +22,9 @@
 // [Client.Watch] follows the chains, and [Client.Events] the event stream, across restarts,
 // changes of the leader and resets. Both run on the caller's goroutine. All methods may be
 // called from any goroutine.
+//
+// # Writing to the leader
+//
+// A write that goes straight to the leader costs half as much as a forwarded one. So a Go client that writes a lot
+// looks for the leader among its addresses.
 package client

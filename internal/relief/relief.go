@@ -2,6 +2,24 @@
 // user's score is too low. It does so in rounds, because gauges and scores show the effect of a move only later
 // (docs/internals/rules.md#s36). The scheduler and the state machine share the rules. [Readings] rates the health
 // of a node, for the scorer and the leader. The package is pure.
+//
+// # Rounds for a user's score
+//
+// With evict_share below 1, a round is that share of the node's chains. It does not shrink or double while the node
+// stays low. A round of hand-overs is the share of the chains that the node owns. Once half of those are gone, and
+// five rounds, it is that of all its chains.
+//
+//   - A node that is below the floor by no more than the gap waits six minutes after each of its first four rounds,
+//     unless it has given up more than a fifth of its chains.
+//   - A chain goes to the fittest node. That node has rounds, too: it takes its own share or that of the giver,
+//     whichever is larger.
+//   - After its rest, a node is refilled in such rounds. Clearing the table ends the rest.
+//   - Load balance brings a chain to a node with a lower score only if that is above the floor by the gap, and not
+//     for 30 minutes after the chain's node has taken chains in a round.
+//   - Unless loads are measured, load balance does not undo a round for three hours between nodes whose scores
+//     differ. It fills the giver only to 80 % of the mean, and passes the taker's chains only to nodes below 90 %
+//     of the mean. A node that has given up over a fifth of its chains, in more than one round, is refilled fully.
+//   - The last two rules do not hold back a node that has no pushed score, and has not lately lost one.
 package relief
 
 import (

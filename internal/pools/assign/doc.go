@@ -9,6 +9,21 @@
 // The package knows nothing of leases, proposes nothing and reads no clock. It is not safe for
 // concurrent use.
 //
+// # Trial moves
+//
+// If several chains have failed everywhere, or on two workers, within the last 90 s, they may be broken, or nothing
+// may be able to start. A chain on trial counts for this only if its key has worked, or was deleted as bad before.
+// After 20 s, or when a worker joins, balance then makes one trial move of a working chain. A start seems to run
+// until its connect timeout, so balance widens in steps. Once that chain has run on its target for 35 s, seven more
+// may move, and after 65 s all others. Both times are longer if failures take longer. If any moved chain fails in
+// about its first two minutes, balance waits until that runs again, for at most 15 minutes, and begins again with
+// one trial move. A new leader makes its own trial move.
+//
+// # Why an index
+//
+// The chains of a pool do not go through the scheduler by default. An index places them, because scoring each of
+// 10,000 workers is too slow.
+//
 // # Files
 //
 //	index, pool, worker  what it knows of chains, pools and workers

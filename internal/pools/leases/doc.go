@@ -21,4 +21,10 @@
 //
 // The package proposes nothing, starts no goroutine and reads no clock. Simulations use it as the leader
 // does. All methods are safe for concurrent use, but a pass must be settled before the next one begins.
+//
+// # Lateness
+//
+// The leader measures how late renewals are: by the time between two of a worker, by how much longer than usual the
+// servers' calls take, and by those that have not arrived. Of a worker that does not wait for changes, only the
+// calls count. A pause that a worker usually makes is learned within about 30 renewals.
 package leases

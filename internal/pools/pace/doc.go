@@ -4,4 +4,18 @@
 //
 // Times are those of any monotonic clock. The package starts no goroutine and reads no clock, so simulations
 // use it as servers do. Its types are not safe for concurrent use, and their zero values are ready.
+//
+// # What waits for late renewals
+//
+//	what                   up to 40 ms late             later
+//	joins at a server      200 a second                 fewer; from 120 ms, or 40 ms for some seconds, none
+//	grants and first uses  20,000 a second              fewer, down to 50 at 600 ms
+//	hand-overs             count as 50 grants           from 120 ms, as 400
+//	requests of clients    lists and events take turns  from 100 ms all do, with pauses
+//
+// Fleets below 200 workers, or 200 renewals a second, join freely. A larger fleet grows by half with each round of
+// renewals, so that lateness can show.
+//
+// Lateness limits the workers, not a number. How many workers a server can carry depends on its machine, and on
+// what else runs there.
 package pace

@@ -3,4 +3,10 @@
 //
 // It chooses no owner and moves no copy: it reads what package whatif has played with the leader's own
 // planners. It has no clock, no goroutines and no state.
+//
+// # Workers on a node's machine
+//
+// For can-stop and maintenance, the label "node" of a worker names the node on its machine. Without that label, the
+// commands guess from the worker's name and address, and ignore loopback addresses and workers outside the node's
+// zone.
 package outage

@@ -6,4 +6,10 @@
 //
 // The package has no clock and starts no goroutines. A [Trial] must be used by one
 // goroutine. It keeps the view from which it was created, and its own changes, in memory.
+//
+// # Limits of a forecast
+//
+// A lost node counts as dead at once, and a node in maintenance counts as stopped. Above 5,000 chains, the forecast
+// is less exact, because it lets copies that start together also end together. A node computes at most two plans at
+// once, or one if it has fewer than four processors.
 package whatif

@@ -28,7 +28,7 @@ const (
 )
 
 // TestSick measures what one sick machine does to the others, for examples/tenants and for etcd, and
-// prints a table. It asserts no times. HOLDFAST_SICK is how long each fault lasts; see `make sick`.
+// prints a table. It asserts no times. HOLDFAST_SICK is how long each fault lasts; see `make bench-sick-node`.
 //
 // Each of three network namespaces runs examples/tenants and an etcd member, with default timeouts. Clients write
 // through the healthy machines, and retry after a second.
@@ -36,7 +36,7 @@ func TestSick(t *testing.T) {
 	length, err := time.ParseDuration(os.Getenv("HOLDFAST_SICK"))
 	switch {
 	case os.Getenv("HOLDFAST_SICK") == "":
-		t.Skip("a measurement: run `make sick`")
+		t.Skip("a measurement: run `make bench-sick-node`")
 	case err != nil || length <= 0:
 		t.Fatalf("HOLDFAST_SICK: %q is not a duration such as 18s", os.Getenv("HOLDFAST_SICK"))
 	case noNamespaces() != "":

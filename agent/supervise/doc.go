@@ -18,17 +18,5 @@
 // timer of the kernel, so it holds while the agent is paused. A supervisor that was paused too gives an
 // adapter up to 2 s to confirm. Supervisors exist only on Linux.
 //
-// # Why fencing is still needed
-//
-// The supervisor kills all descendants, even daemonised ones. You still need fencing, because:
-//
-//   - It cannot kill another user's processes, or what a container daemon or systemd started. A process blocked on
-//     a disk ends only when the disk answers.
-//   - If it is paused too, as in a frozen container, the program can act briefly afterwards. An adapter then gets
-//     up to 2 s.
-//   - If it is killed, the node misses processes that both left the session and overwrote their environment, like a
-//     daemonised Redis. If both are killed, only the command's shell dies, until the node's next start.
-//   - It cannot notice a program that polls but ignores the answers.
-//
 // To run a node in your program, use package agent.
 package supervise

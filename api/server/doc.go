@@ -19,9 +19,5 @@
 // The files routes_* have the handlers, http_* what all requests share, and metrics* the collectors. The
 // others compute what several routes show.
 //
-// Joined writes are ordinary requests. The receiving node runs each through its handler, so roles, keys and
-// forwarding exist once. One operation for all would be cheaper, but would change Apply, and need a key, a
-// precondition and an act for each item again.
-//
 // To run a node in your program, use package agent.
 package server

@@ -2,9 +2,6 @@
 // content of each chain on disk, copies content between nodes and verifies it, stores uploads, and
 // regularly checks the files for damage.
 //
-// Small contents share one bbolt file, and its transactions. A directory or a file for each content takes several
-// times the CPU time.
-//
 // # On disk
 //
 //	<dir>/LOCK                      locked while a Store is open

@@ -14,7 +14,4 @@
 // Each link probe returns the times of a node's last three disk checks. A disk is slow if even the best of these
 // took more than 60 ms. A link is slow if three of ten round trips took more than 150 ms; between zones, a steady
 // delay of up to 150 ms more does not count.
-//
-// Slowness is relative, and committed. Those limits alone would blame every node on slow hardware. In the log,
-// the verdict survives failover, and all nodes show the same cause.
 package verdict

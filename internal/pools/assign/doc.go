@@ -19,11 +19,6 @@
 // about its first two minutes, balance waits until that runs again, for at most 15 minutes, and begins again with
 // one trial move. A new leader makes its own trial move.
 //
-// # Why an index
-//
-// The chains of a pool do not go through the scheduler by default. An index places them, because scoring each of
-// 10,000 workers is too slow.
-//
 // # Files
 //
 //	index, pool, worker  what it knows of chains, pools and workers

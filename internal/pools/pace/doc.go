@@ -15,7 +15,4 @@
 //
 // Fleets below 200 workers, or 200 renewals a second, join freely. A larger fleet grows by half with each round of
 // renewals, so that lateness can show.
-//
-// Lateness limits the workers, not a number. How many workers a server can carry depends on its machine, and on
-// what else runs there.
 package pace

@@ -3,9 +3,6 @@
 // goroutine is left behind, and the work can be done again without the scorer's scores.
 //
 // A [Guard] is safe for concurrent use. Nothing waits for a call that was given up.
-//
-// A user's scorer is guarded for each plan, not for each call. A goroutine for each call would cost more than most
-// calls, and a call that hangs could still read the plan's reservations.
 package guard
 
 import (

@@ -9,6 +9,4 @@
 //
 // Several processes may use a directory: file locks let one of them write, and keep [Prune] away
 // from readers. All goroutines end before the function that started them returns.
-//
-// Nodes keep no old content for a running save, so a backup is not a single point in time.
 package backup

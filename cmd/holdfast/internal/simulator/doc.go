@@ -18,15 +18,4 @@
 // Scenario; each run belongs to the goroutine that calls [Run].
 //
 // The tests are small scenarios that check the invariants on every log entry.
-//
-// # Samples
-//
-// A sample's max, min and stddev describe the load per capacity of the nodes that may get copies, relative to the
-// mean. The capacity is load_capacity if all nodes have one, else the disk if all have a size; otherwise the nodes
-// count alike. A measured chain counts with the load that its service has at that moment, and only on the nodes
-// where its copy is ready.
-//
-// Each run under loads has moves of all causes, bytes_moved, busiest_average and busiest_peak. The last two are the
-// time average and the peak of the samples' max while the file plays. All other keys describe the run with the
-// rebalancer.
 package simulator

@@ -51,12 +51,4 @@
 // a weaker synchronous_commit for a role or database, changes to holdfast.token, and a paused replay. A replica
 // that was promoted by hand has no position until it is filled again. Commits between the change and the step
 // may not have waited for a replica. These checks catch mistakes, but cannot stop a superuser who means harm.
-//
-// # Sessions that cannot be opened
-//
-// If a primary cannot open a session because a file is missing or corrupt, the database fails over. Such a replica
-// gets a fresh copy of the data. The database also fails over if, for 15 s, the primary's machine lacks the
-// processes, memory or file descriptors for a session, or has lost one of the session_preload_libraries. Other
-// errors cause no failover, because the next primary might have them too. That includes max_connections, and any
-// limit that clients reach by opening more sessions than ever.
 package postgres

@@ -17,90 +17,93 @@ import (
 // message, and a cluster may have a thousand nodes.
 const bookMaxAge = 200 * time.Millisecond
 
-// In a large cluster the address book is costly to build, so it is cached longer, as long as the state's nodes and
-// the raft configuration are unchanged. That delays only addresses from gossip, and the [locator] can find a node
-// that has moved without those.
+// In a large cluster the address book is costly to build, so it is cached longer, as long as the state's nodes
+// and the raft configuration are unchanged. Only changes in gossip are then noticed late. That is harmless,
+// because the [locator] finds a moved node without gossip.
 const (
-	bookKeptPerNode = 30 * time.Millisecond
-	bookKeptMax     = 5 * time.Second
+	largeBookAgePerNode = 30 * time.Millisecond
+	largeBookMaxAge     = 5 * time.Second
 )
 
 // addressBook maps each instance to its address and to its node in the state.
 type addressBook struct {
-	builtAt      time.Time
-	checkedAt    time.Time // when the book was last compared with the state and the raft configuration
-	servers      []raft.Server
-	namedServers []Server // the raft configuration, with node ids
-	address      map[string]string
-	listed       map[string][]string // each instance's addresses in the raft configuration, the state and gossip
-	node         map[string]*placement.Node
+	builtAt           time.Time
+	checkedAt         time.Time // when the book was last compared with the state and the raft configuration
+	servers           []raft.Server
+	namedServers      []Server // the raft configuration, with node ids
+	addressByInstance map[string]string
+	listedAddresses   map[string][]string // each instance's addresses in the raft configuration, the state and gossip
+	nodeByInstance    map[string]*placement.Node
 }
 
 // addresses returns the cached address book, or builds a new one. If the sources disagree about an address, the
 // order of precedence is: the locator, gossip, the state, the raft configuration.
 func (r *Runtime) addresses() *addressBook {
-	if b := r.book.Load(); b != nil && len(b.node) == r.View().Nodes.Len() && time.Since(b.checkedAt) < bookMaxAge {
+	if b := r.addressCache.Load(); b != nil && len(b.nodeByInstance) == r.View().Nodes.Len() &&
+		time.Since(b.checkedAt) < bookMaxAge {
 		return b
 	}
-	r.bookMu.Lock() // a leader has several goroutines for each server, and each would build its own book
-	defer r.bookMu.Unlock()
+	r.addressCacheMu.Lock() // a leader has several goroutines for each server, and each would build its own book
+	defer r.addressCacheMu.Unlock()
 	now := time.Now()
 	view := r.View()
-	if b := r.book.Load(); b != nil && len(b.node) == view.Nodes.Len() {
+	if b := r.addressCache.Load(); b != nil && len(b.nodeByInstance) == view.Nodes.Len() {
 		if now.Sub(b.checkedAt) < bookMaxAge {
 			return b
 		}
 		if b.isStillValid(now, view, r.configuration()) {
 			kept := *b
 			kept.checkedAt = now
-			r.book.CompareAndSwap(b, &kept) // fails if the locator has discarded the book meanwhile
+			r.addressCache.CompareAndSwap(b, &kept) // fails if the locator has discarded the book meanwhile
 			return b
 		}
 	}
 	b := &addressBook{
-		builtAt: now, checkedAt: now, servers: r.configuration(), node: NodesByInstance(view),
-		address: map[string]string{}, listed: map[string][]string{},
+		builtAt: now, checkedAt: now, servers: r.configuration(), nodeByInstance: NodesByInstance(view),
+		addressByInstance: map[string]string{}, listedAddresses: map[string][]string{},
 	}
-	b.namedServers = namedServers(b.servers, b.node)
+	b.namedServers = namedServers(b.servers, b.nodeByInstance)
 	list := func(instance, address string) {
-		b.address[instance], b.listed[instance] = address, append(b.listed[instance], address)
+		b.addressByInstance[instance], b.listedAddresses[instance] = address, append(b.listedAddresses[instance], address)
 	}
 	for _, s := range b.servers {
 		list(string(s.ID), dialAddress(s))
 	}
-	for instance, node := range b.node {
+	for instance, node := range b.nodeByInstance {
 		list(instance, node.Addresses.Node)
 	}
 	for instance, address := range r.cfg.Gossip() {
 		list(instance, address)
 	}
-	r.locator.correct(b)
-	b.address[r.Instance()] = r.cfg.Port.AdvertiseAddr() // raft looks up its own address too
-	r.book.Store(b)
+	r.locator.applyFoundAddresses(b)
+	b.addressByInstance[r.Instance()] = r.cfg.Port.AdvertiseAddr() // raft looks up its own address too
+	r.addressCache.Store(b)
 	return b
 }
 
 // isStillValid reports whether the book may be cached beyond bookMaxAge, which only large clusters do.
 func (b *addressBook) isStillValid(now time.Time, view *fsm.View, servers []raft.Server) bool {
-	kept := min(time.Duration(len(servers))*bookKeptPerNode, bookKeptMax)
-	if len(servers) < manyServers || now.Sub(b.builtAt) >= kept {
+	kept := min(time.Duration(len(servers))*largeBookAgePerNode, largeBookMaxAge)
+	if len(servers) < largeClusterSize || now.Sub(b.builtAt) >= kept {
 		return false
 	}
 	same := slices.Equal(b.servers, servers)
 	view.Nodes.Ascend("", func(_ placement.NodeID, n *placement.Node) bool {
-		same = same && b.node[n.Instance] == n // comparing pointers is enough: nodes in the state are immutable
+		same = same && b.nodeByInstance[n.Instance] == n // comparing pointers is enough: nodes in the state are immutable
 		return same
 	})
 	return same
 }
 
-// noAddress returns a unique placeholder for a server whose address another server has taken. raft refuses empty
-// and duplicate addresses in its configuration.
-func noAddress(id raft.ServerID) raft.ServerAddress { return raft.ServerAddress("unknown/" + id) }
+// placeholderAddress returns a unique placeholder for a server whose address another server has taken. raft
+// refuses empty and duplicate addresses in its configuration.
+func placeholderAddress(id raft.ServerID) raft.ServerAddress {
+	return raft.ServerAddress("unknown/" + id)
+}
 
 // dialAddress returns the address of a server in the raft configuration, or "" if it has none.
 func dialAddress(s raft.Server) string {
-	if s.Address == noAddress(s.ID) {
+	if s.Address == placeholderAddress(s.ID) {
 		return ""
 	}
 	return string(s.Address)
@@ -108,7 +111,7 @@ func dialAddress(s raft.Server) string {
 
 // AddressOf returns the current address of an instance, or "" if unknown.
 func (r *Runtime) AddressOf(instance string) string {
-	if address, ok := r.addresses().address[instance]; ok {
+	if address, ok := r.addresses().addressByInstance[instance]; ok {
 		return address
 	}
 	for _, s := range r.configuration() { // the configuration may be newer than the book
@@ -126,19 +129,19 @@ func (r *Runtime) Target(instance string) transport.Target {
 
 var _ rpc.Directory = (*Runtime)(nil)
 
-// InstanceAt returns the instance that is expected at an address, or "" if there is none or
-// more than one. Nodes that are dead or have left count only if no other is expected there.
+// InstanceAt returns the instance that is expected at an address, or "" if there is none or more than one. If
+// several instances share the address, those that are dead or have left are ignored.
 func (r *Runtime) InstanceAt(address string) string {
 	book := r.addresses()
 	var all []string
-	for instance, at := range book.address {
+	for instance, at := range book.addressByInstance {
 		if at == address {
 			all = append(all, instance)
 		}
 	}
 	if len(all) > 1 {
 		all = slices.DeleteFunc(all, func(instance string) bool {
-			n := book.node[instance]
+			n := book.nodeByInstance[instance]
 			return n != nil && (n.State == placement.NodeDead || n.State == placement.NodeLeft)
 		})
 	}
@@ -156,7 +159,9 @@ func (r *Runtime) AddressContested() bool {
 }
 
 // NodeOf returns the node of the state that has the given instance, or nil.
-func (r *Runtime) NodeOf(instance string) *placement.Node { return r.addresses().node[instance] }
+func (r *Runtime) NodeOf(instance string) *placement.Node {
+	return r.addresses().nodeByInstance[instance]
+}
 
 // ServerAddr is like AddressOf, but returns an error if the address is unknown.
 func (r *Runtime) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
@@ -207,12 +212,12 @@ func (r *Runtime) Leader() *rpc.Leader {
 	}
 	l := &rpc.Leader{Instance: string(id), Address: string(address)}
 	book := r.addresses()
-	if now := book.address[l.Instance]; now != "" {
+	if now := book.addressByInstance[l.Instance]; now != "" {
 		l.Address = now
 	}
 	if l.Instance == r.Instance() {
 		l.Node, l.Address, l.HTTP = r.cfg.Node, r.cfg.Port.AdvertiseAddr(), r.cfg.HTTP
-	} else if node := book.node[l.Instance]; node != nil {
+	} else if node := book.nodeByInstance[l.Instance]; node != nil {
 		l.Node, l.HTTP = node.ID, node.Addresses.HTTP
 	}
 	return l

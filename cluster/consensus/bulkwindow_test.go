@@ -57,7 +57,7 @@ func TestBulkWindowFollowsLink(t *testing.T) {
 				began := time.Now()
 				for range c.standbys {
 					standbys.Go(func() {
-						end := w.takeTurn(entry, nil, nil)
+						end := w.acquire(entry, nil, nil)
 						link.send(entry)
 						time.Sleep(disk)
 						end()

@@ -10,9 +10,9 @@ type callTracker struct {
 	calls  sync.WaitGroup
 }
 
-// enter registers a call. It returns false if the tracker is closed; otherwise the caller
-// must call leave.
-func (t *callTracker) enter() bool {
+// beginCall registers a call. It returns false if the tracker is closed; otherwise the caller must call
+// endCall.
+func (t *callTracker) beginCall() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.closed {
@@ -22,7 +22,7 @@ func (t *callTracker) enter() bool {
 	return true
 }
 
-func (t *callTracker) leave() { t.calls.Done() }
+func (t *callTracker) endCall() { t.calls.Done() }
 
 // close rejects new calls and waits for those in progress.
 func (t *callTracker) close() {

@@ -10,8 +10,8 @@ import (
 // [Runtime.shouldDelayCampaign].
 const campaignDelayTimeouts = 4
 
-// lostLead is a term that this node has led, and when that ended.
-type lostLead struct {
+// lostLeadership records the term in which this node lost leadership, and when.
+type lostLeadership struct {
 	term uint64
 	at   time.Time
 }
@@ -22,11 +22,11 @@ type lostLead struct {
 // Suppose that leader n1 has a bad link, and so loses its majority. Its log is the longest, so it would likely win
 // the next election and lose its majority again. The delay lets n2 or n3 win instead.
 func (r *Runtime) shouldDelayCampaign(s *server, term uint64) bool {
-	hold := campaignDelayTimeouts * s.heartbeat
-	lost := r.lostLead.Load()
+	hold := campaignDelayTimeouts * s.heartbeatTimeout
+	lost := r.lostLeadership.Load()
 	// A leader that stepped down because no majority could write needs no delay. It can win only if a majority writes
 	// its votes, and then the fault is over.
-	if lost != nil && lost.term+1 == term && lost.term != s.trans.yieldedTerm.Load() && time.Since(lost.at) < hold {
+	if lost != nil && lost.term+1 == term && lost.term != s.trans.steppedDownTerm.Load() && time.Since(lost.at) < hold {
 		return true
 	}
 	n := r.View().Node(r.cfg.Node)

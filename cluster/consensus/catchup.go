@@ -29,13 +29,14 @@ func (t *serialTransport) InstallSnapshot(
 	return t.NetworkTransport.InstallSnapshot(id, to, args, resp, transfer)
 }
 
-// skipStored rewrites a repeated AppendEntries request that raft would refuse needlessly.
+// skipStoredEntry rewrites a repeated AppendEntries request that raft would refuse needlessly.
 //
-// Suppose that n2 installs a snapshot up to index 100 and stores the entries 101 to 110, but its answer is lost.
-// The leader repeats the request, with 100 as the previous entry. raft looks for entry 100 in n2's log, does not
-// find it, and refuses, so the leader would send another snapshot. skipStored makes 101 the previous entry
-// instead. That is safe: the leader could have sent this request itself, and raft checks it like any other.
-func skipStored(log raft.LogStore, lastIndex uint64, a *raft.AppendEntriesRequest) {
+// Suppose that n2 installs a snapshot up to index 100 and stores the entries 101 to 110, but its answer is
+// lost. The leader repeats the request, with 100 as the previous entry. raft looks for entry 100 in n2's log,
+// does not find it, and refuses, so the leader would send another snapshot. skipStoredEntry makes 101 the
+// previous entry instead. That is safe: the leader could have sent this request itself, and raft checks it like
+// any other.
+func skipStoredEntry(log raft.LogStore, lastIndex uint64, a *raft.AppendEntriesRequest) {
 	if len(a.Entries) == 0 || a.PrevLogEntry == 0 || a.PrevLogEntry >= lastIndex {
 		return
 	}
@@ -60,19 +61,19 @@ func (t *serialTransport) leadingTerm() uint64 {
 	return 0
 }
 
-// retainingLog wraps the log of s, so that it keeps entries for followers that are catching up.
-func (r *Runtime) retainingLog(s *server, disk *storage) *catchup.Log {
+// newRetainingLog wraps the log of s, so that it keeps entries for followers that are catching up.
+func (r *Runtime) newRetainingLog(s *server, disk *storage) *catchup.Log {
 	return &catchup.Log{
 		LogStore: s.logs, Tracker: &s.trans.catchUps, Term: s.trans.leadingTerm,
 		Affordable: func() (uint64, error) {
 			r.measureSnapshot()
-			_, entries, err := measureLog(disk.log, retainedMax(r.logLimit()))
+			_, entries, err := measureLog(disk.log, maxRetainedBytes(r.logLimit()))
 			return entries, err
 		},
 	}
 }
 
-func (r *Runtime) logTransfer(to raft.ServerID, snapshot *raft.InstallSnapshotRequest) {
+func (r *Runtime) logSnapshotTransfer(to raft.ServerID, snapshot *raft.InstallSnapshotRequest) {
 	r.log.Info("sending a snapshot", "follower", r.nameOf(string(to)),
 		"bytes", snapshot.Size, "index", snapshot.LastLogIndex)
 }
@@ -98,8 +99,9 @@ func (r *Runtime) CatchingUp() []rpc.CatchUp {
 	return all
 }
 
-// hasUsefulTransfer reports whether a follower is catching up from its first snapshot, and fast enough to succeed.
-func (r *Runtime) hasUsefulTransfer() bool {
+// isCatchUpOnTrack reports whether a follower is catching up from its first snapshot, and fast enough to
+// succeed.
+func (r *Runtime) isCatchUpOnTrack() bool {
 	return slices.ContainsFunc(r.CatchingUp(), func(c rpc.CatchUp) bool { return c.Snapshots == 1 && !c.TooSlow() })
 }
 
@@ -109,14 +111,14 @@ func (r *Runtime) Receiving() (progress rpc.CatchUp, ok bool) {
 	if s == nil {
 		return progress, false
 	}
-	snapshot := s.trans.installing.Load()
+	snapshot := s.trans.incomingSnapshot.Load()
 	if snapshot == nil {
 		return progress, false
 	}
 	return rpc.CatchUp{
 		Node: r.cfg.Node, Instance: r.Instance(), Snapshots: 1,
 		Entries:       max(r.Committed(), snapshot.LastLogIndex) - snapshot.LastLogIndex,
-		SnapshotBytes: snapshot.Size, SnapshotDone: s.trans.received.Load(),
+		SnapshotBytes: snapshot.Size, SnapshotDone: s.trans.snapshotReceived.Load(),
 	}, true
 }
 
@@ -125,9 +127,12 @@ func (r *Runtime) LearnReceived(instance string, bytes int64) {
 	r.server.Load().trans.catchUps.Received(raft.ServerID(instance), bytes)
 }
 
-// PostponeSnapshots suspends raft's periodic snapshots while a follower receives a snapshot whose last entry is
-// not in the leader's log, as after a restore. raft can send the entries that follow such a snapshot only until it
-// writes a newer one. [Runtime.BoundLog] still writes snapshots. PostponeSnapshots runs until ctx ends.
+// PostponeSnapshots keeps raft's periodic snapshots from disrupting a follower's catch-up. It runs until ctx
+// ends.
+//
+// After a restore, for example, the last entry of the leader's snapshot is not in the log. raft can then send
+// the following entries only while that snapshot is its newest. So periodic snapshots are suspended while a
+// follower depends on such a snapshot. [Runtime.BoundLog] still writes snapshots.
 func (r *Runtime) PostponeSnapshots(ctx context.Context) error {
 	usual := r.raftConfig(0).SnapshotThreshold
 	for beat.Wait(ctx, time.Second) {
@@ -139,7 +144,7 @@ func (r *Runtime) PostponeSnapshots(ctx context.Context) error {
 		if s.raft.ReloadableConfig().SnapshotThreshold == threshold {
 			continue
 		}
-		if err := s.reload(func(c *raft.ReloadableConfig) { c.SnapshotThreshold = threshold }); err != nil {
+		if err := s.reloadConfig(func(c *raft.ReloadableConfig) { c.SnapshotThreshold = threshold }); err != nil {
 			return err
 		}
 	}

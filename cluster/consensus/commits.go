@@ -11,12 +11,12 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
 )
 
-// Rate limit of commit notices: after noticeBurst broadcasts in a row, only one is sent per noticeGap. When
-// entries follow each other faster than that, each carries the commit index anyway, and extra requests would only
-// delay them.
+// Rate limit of commit notices: after commitNoticeBurst broadcasts in a row, only one is sent per
+// commitNoticeGap. When entries follow each other faster than that, each carries the commit index anyway, and
+// extra requests would only delay them.
 const (
-	noticeBurst = 8
-	noticeGap   = 10 * time.Millisecond
+	commitNoticeBurst = 8
+	commitNoticeGap   = 10 * time.Millisecond
 )
 
 // commitNotifier sends the commit index to the followers as soon as it advances. Such a commit notice is an
@@ -25,31 +25,31 @@ const (
 type commitNotifier struct {
 	send func(id raft.ServerID, to raft.ServerAddress, a *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error
 
-	mu        sync.Mutex
-	term      uint64 // the latest term in which this node has led
-	commit    uint64 // the leader's commit index in that term
-	followers map[raft.ServerID]*followerLog
-	changed   wait.Notifier // notified when a follower may need a newer commit index
-	confirmed wait.Notifier // notified when a request has succeeded
+	mu               sync.Mutex
+	term             uint64 // the latest term in which this node has led
+	commitIndex      uint64 // the leader's commit index in that term
+	followers        map[raft.ServerID]*followerProgress
+	noticeNeeded     wait.Notifier // notified when a follower may need a newer commit index
+	requestSucceeded wait.Notifier // notified when a request has succeeded
 }
 
-// followerLog is the part of a follower's log that the leader knows to match its own.
-type followerLog struct {
+// followerProgress is the part of a follower's log that the leader knows to match its own.
+type followerProgress struct {
 	address raft.ServerAddress
-	// matched is the template for the next commit notice. Its PrevLogEntry is the last entry that the follower has
+	// nextNotice is the template for the next commit notice. Its PrevLogEntry is the last entry that the follower has
 	// confirmed, and its LeaderCommitIndex the highest commit index that the follower has received.
-	matched  raft.AppendEntriesRequest
-	inFlight int // requests that have not been answered
+	nextNotice raft.AppendEntriesRequest
+	inFlight   int // requests that have not been answered
 }
 
-// needsNotice reports whether the follower needs a newer commit index and no request that may
-// bring it is in flight.
-func (f *followerLog) needsNotice(commit uint64) bool {
-	return f.inFlight == 0 && f.matched.LeaderCommitIndex < min(commit, f.matched.PrevLogEntry)
+// needsNotice reports whether the follower's commit index is behind. It returns false while a request is in
+// flight, because that request may carry the new index.
+func (f *followerProgress) needsNotice(commit uint64) bool {
+	return f.inFlight == 0 && f.nextNotice.LeaderCommitIndex < min(commit, f.nextNotice.PrevLogEntry)
 }
 
-// begin records that a request is sent. The caller calls end with its outcome.
-func (n *commitNotifier) begin(
+// beginRequest records that a request is sent. The caller calls end with its outcome.
+func (n *commitNotifier) beginRequest(
 	id raft.ServerID, to raft.ServerAddress, a *raft.AppendEntriesRequest,
 ) (end func(success bool)) {
 	n.mu.Lock()
@@ -59,7 +59,7 @@ func (n *commitNotifier) begin(
 	}
 	f := n.followers[id]
 	if f == nil {
-		f = new(followerLog)
+		f = new(followerProgress)
 		n.followers[id] = f
 	}
 	f.inFlight++
@@ -69,40 +69,40 @@ func (n *commitNotifier) begin(
 		f.inFlight--
 		if !success {
 			// Send nothing more until one of raft's own requests succeeds.
-			f.matched = raft.AppendEntriesRequest{}
+			f.nextNotice = raft.AppendEntriesRequest{}
 			return
 		}
 		f.recordSuccess(to, a)
-		n.confirmed.Notify()
-		if f.needsNotice(n.commit) {
-			n.changed.Notify()
+		n.requestSucceeded.Notify()
+		if f.needsNotice(n.commitIndex) {
+			n.noticeNeeded.Notify()
 		}
 	}
 }
 
 // recordSuccess records that the follower has accepted a request. Answers may arrive out of order.
-func (f *followerLog) recordSuccess(to raft.ServerAddress, a *raft.AppendEntriesRequest) {
-	told := max(a.LeaderCommitIndex, f.matched.LeaderCommitIndex)
+func (f *followerProgress) recordSuccess(to raft.ServerAddress, a *raft.AppendEntriesRequest) {
+	told := max(a.LeaderCommitIndex, f.nextNotice.LeaderCommitIndex)
 	matched := *a
 	matched.Entries = nil
 	if last := len(a.Entries) - 1; last >= 0 {
 		matched.PrevLogEntry, matched.PrevLogTerm = a.Entries[last].Index, a.Entries[last].Term
 	}
-	if matched.PrevLogEntry >= f.matched.PrevLogEntry {
-		f.address, f.matched = to, matched
+	if matched.PrevLogEntry >= f.nextNotice.PrevLogEntry {
+		f.address, f.nextNotice = to, matched
 	}
-	f.matched.LeaderCommitIndex = told
+	f.nextNotice.LeaderCommitIndex = told
 }
 
-// awaitMatch waits until at least count servers have confirmed the log up to index, or ctx ends. It returns the
-// servers that have confirmed.
+// awaitMatch waits until the given number of servers have stored the log up to the given index, or ctx ends. It
+// returns the servers that have done so.
 func (n *commitNotifier) awaitMatch(ctx context.Context, servers []raft.Server, count int, index uint64) []raft.Server {
 	for {
-		confirmed := n.confirmed.Next()
+		confirmed := n.requestSucceeded.Next()
 		n.mu.Lock()
 		matching := slices.DeleteFunc(slices.Clone(servers), func(s raft.Server) bool {
 			f := n.followers[s.ID]
-			return f == nil || f.matched.PrevLogEntry < index
+			return f == nil || f.nextNotice.PrevLogEntry < index
 		})
 		n.mu.Unlock()
 		if len(matching) >= count {
@@ -118,23 +118,22 @@ func (n *commitNotifier) awaitMatch(ctx context.Context, servers []raft.Server, 
 
 // enterTerm switches to the given term if it is newer, and returns false if it is outdated. The caller must hold n.mu.
 //
-// The commit index of a term must not be sent with a request of an earlier one: if the
-// follower has missed all later terms, it accepts the request, and may have entries up to
-// that index that the cluster has replaced.
+// A commit index must never be sent in a request of an earlier term. A follower that has missed all later terms
+// would accept the request, and commit entries that the cluster has since replaced.
 func (n *commitNotifier) enterTerm(term uint64) bool {
 	if term > n.term {
-		n.term, n.commit, n.followers = term, 0, map[raft.ServerID]*followerLog{}
+		n.term, n.commitIndex, n.followers = term, 0, map[raft.ServerID]*followerProgress{}
 	}
 	return term == n.term
 }
 
-// committed records the commit index that this node knew in the given term, and wakes run if it has advanced.
-func (n *commitNotifier) committed(term, index uint64) {
+// recordCommitIndex records the commit index that this node knew in the given term, and wakes run if it has advanced.
+func (n *commitNotifier) recordCommitIndex(term, index uint64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.enterTerm(term) && index > n.commit {
-		n.commit = index
-		n.changed.Notify()
+	if n.enterTerm(term) && index > n.commitIndex {
+		n.commitIndex = index
+		n.noticeNeeded.Notify()
 	}
 }
 
@@ -142,7 +141,7 @@ func (n *commitNotifier) committed(term, index uint64) {
 func (n *commitNotifier) reset() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.commit, n.followers = 0, map[raft.ServerID]*followerLog{}
+	n.commitIndex, n.followers = 0, map[raft.ServerID]*followerProgress{}
 }
 
 // run sends commit notices until the channel is closed, and then waits for those in flight.
@@ -150,22 +149,22 @@ func (n *commitNotifier) run(closed <-chan struct{}) {
 	var sending sync.WaitGroup
 	var next time.Time // when the next broadcast would be allowed without a burst
 	for {
-		changed := n.changed.Next()
+		changed := n.noticeNeeded.Next()
 		due := n.pendingNotices()
 		for id, f := range due {
 			sending.Go(func() {
-				end := n.begin(id, f.address, &f.matched)
+				end := n.beginRequest(id, f.address, &f.nextNotice)
 				var resp raft.AppendEntriesResponse
-				err := n.send(id, f.address, &f.matched, &resp)
+				err := n.send(id, f.address, &f.nextNotice, &resp)
 				end(err == nil && resp.Success)
 			})
 		}
 		var rested <-chan time.Time
 		if len(due) > 0 {
-			ahead := max(time.Until(next), 0) + noticeGap
+			ahead := max(time.Until(next), 0) + commitNoticeGap
 			next = time.Now().Add(ahead)
-			if ahead > noticeBurst*noticeGap {
-				changed, rested = nil, time.After(noticeGap)
+			if ahead > commitNoticeBurst*commitNoticeGap {
+				changed, rested = nil, time.After(commitNoticeGap)
 			}
 		}
 		select {
@@ -179,16 +178,16 @@ func (n *commitNotifier) run(closed <-chan struct{}) {
 }
 
 // pendingNotices returns the followers that need a newer commit index, each with the request to send.
-func (n *commitNotifier) pendingNotices() map[raft.ServerID]followerLog {
+func (n *commitNotifier) pendingNotices() map[raft.ServerID]followerProgress {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	due := map[raft.ServerID]followerLog{}
+	due := map[raft.ServerID]followerProgress{}
 	for id, f := range n.followers {
-		if f.needsNotice(n.commit) {
+		if f.needsNotice(n.commitIndex) {
 			news := *f
 			// A follower commits all its entries up to this index without checking them, so
 			// the index must not exceed the last entry that matches the leader's log.
-			news.matched.LeaderCommitIndex = min(n.commit, f.matched.PrevLogEntry)
+			news.nextNotice.LeaderCommitIndex = min(n.commitIndex, f.nextNotice.PrevLogEntry)
 			due[id] = news
 		}
 	}

@@ -25,8 +25,11 @@ func TestCommitNewsOfOneTerm(t *testing.T) {
 		}}
 		closed := make(chan struct{})
 		go news.run(closed)
-		news.committed(3, 12)
-		news.begin("b", "b:1", &raft.AppendEntriesRequest{Term: 1, PrevLogEntry: 10, PrevLogTerm: 1, Entries: []*raft.Log{{Index: 11, Term: 1}, {Index: 12, Term: 1}}, LeaderCommitIndex: 10})(true)
+		news.recordCommitIndex(3, 12)
+		news.beginRequest("b", "b:1", &raft.AppendEntriesRequest{
+			Term: 1, PrevLogEntry: 10, PrevLogTerm: 1,
+			Entries: []*raft.Log{{Index: 11, Term: 1}, {Index: 12, Term: 1}}, LeaderCommitIndex: 10,
+		})(true)
 		synctest.Wait()
 		if len(sent) > 0 {
 			t.Errorf("the follower was told in term %d to commit up to %d", sent[0].Term, sent[0].LeaderCommitIndex)
@@ -39,7 +42,7 @@ func TestCommitNewsOfOneTerm(t *testing.T) {
 // of the last one.
 func TestCommitNewsAreLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const commits, every = 1000, noticeGap / 10
+		const commits, every = 1000, commitNoticeGap / 10
 		var sent, told atomic.Uint64
 		news := commitNotifier{send: func(
 			_ raft.ServerID, _ raft.ServerAddress, a *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
@@ -50,16 +53,16 @@ func TestCommitNewsAreLimited(t *testing.T) {
 			return nil
 		}}
 		go news.run(t.Context().Done())
-		news.begin("b", "b:1", &raft.AppendEntriesRequest{Term: 1, PrevLogEntry: commits, PrevLogTerm: 1})(true)
+		news.beginRequest("b", "b:1", &raft.AppendEntriesRequest{Term: 1, PrevLogEntry: commits, PrevLogTerm: 1})(true)
 		for index := uint64(1); index <= commits; index++ {
 			time.Sleep(every)
-			news.committed(1, index)
-			if synctest.Wait(); index <= noticeBurst && told.Load() != index {
+			news.recordCommitIndex(1, index)
+			if synctest.Wait(); index <= commitNoticeBurst && told.Load() != index {
 				t.Errorf("commit %d was not told at once", index)
 			}
 		}
-		time.Sleep(2 * noticeGap)
-		if limit := uint64(commits/10 + 2*noticeBurst); sent.Load() > limit || told.Load() != commits {
+		time.Sleep(2 * commitNoticeGap)
+		if limit := uint64(commits/10 + 2*commitNoticeBurst); sent.Load() > limit || told.Load() != commits {
 			t.Errorf("%d requests told commit %d, want at most %d and commit %d", sent.Load(), told.Load(), limit, commits)
 		}
 	})

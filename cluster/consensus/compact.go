@@ -10,14 +10,14 @@ import (
 // Compact writes a snapshot, and deletes all entries before it. From then on the state is loaded from the snapshot
 // instead of being replayed from the log, both when this server restarts and when another joins while it leads.
 func (r *Runtime) Compact(ctx context.Context) error {
-	if err := r.await(ctx, func() raft.Future { return r.Raft().Snapshot() }); err != nil {
+	if err := r.awaitFuture(ctx, func() raft.Future { return r.Raft().Snapshot() }); err != nil {
 		return fmt.Errorf("write a snapshot: %w", err)
 	}
 	s := r.server.Load()
-	if !s.calls.enter() {
+	if !s.calls.beginCall() {
 		return ErrStopped
 	}
-	defer s.calls.leave()
+	defer s.calls.endCall()
 	list, err := r.storage.Load().snapshots.List()
 	if err != nil || len(list) == 0 {
 		return err

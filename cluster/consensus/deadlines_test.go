@@ -53,7 +53,7 @@ func TestSnapshotOnSlowLink(t *testing.T) {
 		if len(sent) == 0 || <-sent == nil {
 			t.Error("the leader still sends after a heartbeat has timed out")
 		}
-		time.Sleep(snapshotStall)
+		time.Sleep(snapshotStallTimeout)
 		if len(received) == 0 || <-received == nil {
 			t.Error("the follower still waits for the snapshot")
 		}
@@ -82,7 +82,7 @@ func TestOnlyHeartbeatEndsSnapshot(t *testing.T) {
 		time.Sleep(time.Second)
 
 		news := &raft.AppendEntriesRequest{Term: 1, PrevLogEntry: 5, LeaderCommitIndex: 5}
-		if a.commits.send("b", at, news, new(raft.AppendEntriesResponse)) == nil {
+		if a.commitNotifier.send("b", at, news, new(raft.AppendEntriesResponse)) == nil {
 			t.Fatal("the news has overtaken the snapshot")
 		}
 		synctest.Wait()

@@ -22,11 +22,11 @@ func (r *Runtime) hasDiverged(current *raft.Raft, a *raft.AppendEntriesRequest) 
 	}
 	disk := r.storage.Load()
 	list, err := disk.snapshots.List()
-	if err != nil || len(list) == 0 || !contradicts(a.Entries, list[0]) {
+	if err != nil || len(list) == 0 || !contradictsSnapshot(a.Entries, list[0]) {
 		return false
 	}
 	select {
-	case r.diverged <- fmt.Errorf("%w: a restore was interrupted, and the cluster continued without it; "+
+	case r.divergenceErr <- fmt.Errorf("%w: a restore was interrupted, and the cluster continued without it; "+
 		"to rejoin and keep the content on this node, run: holdfast raft recover --rejoin --data-dir %s",
 		errDiverged, shell.Word(disk.dir.Path())):
 	default: // the node is already stopping
@@ -34,10 +34,10 @@ func (r *Runtime) hasDiverged(current *raft.Raft, a *raft.AppendEntriesRequest) 
 	return true
 }
 
-// contradicts reports whether entries of a leader show that its log does not contain the
-// last entry of a snapshot. Terms never decrease along a log, so an earlier entry with a
-// newer term shows it too.
-func contradicts(entries []*raft.Log, snapshot *raft.SnapshotMeta) bool {
+// contradictsSnapshot reports whether a leader's entries prove that the leader's log lacks the snapshot's last
+// entry. The proof is an entry at the same index with a different term, or an earlier entry with a higher term,
+// since terms never decrease along a log.
+func contradictsSnapshot(entries []*raft.Log, snapshot *raft.SnapshotMeta) bool {
 	for _, e := range entries {
 		if e.Index <= snapshot.Index && e.Term > snapshot.Term || e.Index == snapshot.Index && e.Term != snapshot.Term {
 			return true

@@ -25,7 +25,7 @@ func TestContradicts(t *testing.T) {
 		for i, term := range c.terms {
 			entries = append(entries, &raft.Log{Index: c.first + uint64(i), Term: term})
 		}
-		if got := contradicts(entries, snapshot); got != c.want {
+		if got := contradictsSnapshot(entries, snapshot); got != c.want {
 			t.Errorf("%s: %t, want %t", c.name, got, c.want)
 		}
 	}

@@ -16,9 +16,9 @@ import (
 
 // Timing of early elections.
 const (
-	campaignCheckEvery = 50 * time.Millisecond
-	deadCheckEvery     = 10 * time.Millisecond
-	askWaitDivisor     = 4 // askSurvivors gives each voter at least the heartbeat timeout divided by this
+	campaignCheckEvery     = 50 * time.Millisecond
+	deadLeaderCheckEvery   = 10 * time.Millisecond
+	voterAnswerWaitDivisor = 4 // askSurvivors waits at least a quarter of the heartbeat timeout
 )
 
 // WatchLeader starts an election when the leader has died or fallen silent, sooner than raft would. It returns
@@ -34,11 +34,11 @@ const (
 func (r *Runtime) WatchLeader(ctx context.Context) error {
 	var listening sync.WaitGroup
 	defer listening.Wait()
-	listening.Go(func() { r.watchSilence(ctx) })
+	listening.Go(func() { r.watchLeaderSilence(ctx) })
 	for ctx.Err() == nil {
 		missed, s := r.leaderMissing.Next(), r.server.Load()
-		if leader := s.missedLeader(); leader != "" && r.isVoter() {
-			r.electEarly(ctx, s, leader)
+		if leader := s.missingLeader(); leader != "" && r.isVoter() {
+			r.tryEarlyElection(ctx, s, leader)
 		}
 		select {
 		case <-missed:
@@ -54,39 +54,40 @@ func (r *Runtime) LeaderDisconnected() bool { return r.server.Load().disconnecte
 
 // disconnectedLeader returns the leader of this follower if no stream from it is open, or else "".
 func (s *server) disconnectedLeader() raft.ServerID {
-	if _, leader := s.raft.LeaderWithID(); s.raft.State() == raft.Follower && !s.streams.connected(leader) {
+	if _, leader := s.raft.LeaderWithID(); s.raft.State() == raft.Follower && !s.streams.isConnected(leader) {
 		return leader
 	}
 	return ""
 }
 
-// missedLeader returns the leader of this follower if it is disconnected or overdue, or else "".
-func (s *server) missedLeader() raft.ServerID {
+// missingLeader returns this follower's leader if no stream from the leader is open, or its heartbeats are
+// overdue. Otherwise it returns "".
+func (s *server) missingLeader() raft.ServerID {
 	if _, leader := s.raft.LeaderWithID(); s.raft.State() == raft.Follower && s.isLeaderOverdue() {
 		return leader
 	}
 	return s.disconnectedLeader()
 }
 
-// electEarly starts an election if the leader's process has ended or is silent, and this voter is the one to
-// succeed it. Otherwise it returns when the leader is back or replaced, or after a heartbeat timeout.
-func (r *Runtime) electEarly(ctx context.Context, s *server, leader raft.ServerID) {
+// tryEarlyElection starts an election if the leader is dead or silent, and this voter is the chosen successor.
+// It gives up when the leader is back or replaced, or after one heartbeat timeout.
+func (r *Runtime) tryEarlyElection(ctx context.Context, s *server, leader raft.ServerID) {
 	began, term := time.Now(), s.raft.CurrentTerm()
 	missed := func() bool {
-		return s.missedLeader() == leader && s.raft.CurrentTerm() == term && r.server.Load() == s
+		return s.missingLeader() == leader && s.raft.CurrentTerm() == term && r.server.Load() == s
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.heartbeat)
+	ctx, cancel := context.WithTimeout(ctx, s.heartbeatTimeout)
 	defer cancel()
 	r.caller.Store(transport.NewCaller(r.cfg.Port)) // dial anew: a dead pooled stream would hide a live voter
-	for gone := false; missed() && ctx.Err() == nil; wait.Sleep(ctx, deadCheckEvery) {
+	for gone := false; missed() && ctx.Err() == nil; wait.Sleep(ctx, deadLeaderCheckEvery) {
 		if !gone && s.disconnectedLeader() == leader {
 			gone = r.cfg.Port.Gone(ctx, r.Target(string(leader))) // sticky: the leader may restart and reopen its port
 		}
 		if !gone && !s.isLeaderOverdue() {
 			continue
 		}
-		// The voters are first asked before the heartbeat timeout has passed, so that the streams to them are already
-		// open when their answers matter.
+		// Start asking the voters before the heartbeat timeout has passed. That opens the streams to them, so no time
+		// is lost on dialing when the election is due.
 		answers := r.askSurvivors(ctx, s, leader, gone)
 		if !r.isSuccessor(answers, term) || r.shouldDelayCampaign(s, term+1) || !missed() {
 			continue
@@ -95,7 +96,7 @@ func (r *Runtime) electEarly(ctx context.Context, s *server, leader raft.ServerI
 		case gone && allLostLeader(answers, leader):
 			r.log.Info("the leader's process has ended: starting an election early",
 				"leader", leader, "after", time.Since(began))
-		case r.majorityHearsNothing(answers) && r.hearsNothing(s):
+		case r.majorityFindsLeaderSilent(answers) && r.isLeaderSilent(s):
 			r.log.Info("the leader is silent: starting an election", "leader", leader, "for", s.leaderSilence())
 		default:
 			continue
@@ -120,11 +121,11 @@ func (r *Runtime) askSurvivors(
 	began, voters := time.Now(), r.votingServers()
 	majority := len(voters)/2 + 1
 	voters = slices.DeleteFunc(voters, func(v raft.Server) bool { return v.ID == leader && !gone })
-	late := time.AfterFunc(s.heartbeat, cancel)
+	late := time.AfterFunc(s.heartbeatTimeout, cancel)
 	defer late.Stop()
-	answers, _ := r.askEach(ctx, voters, func(answered int) {
+	answers, _ := r.askGivenVoters(ctx, voters, func(answered int) {
 		if took := time.Since(began); answered == majority {
-			late.Reset(max(took, s.heartbeat/askWaitDivisor-took))
+			late.Reset(max(took, s.heartbeatTimeout/voterAnswerWaitDivisor-took))
 		}
 	})
 	if answers[string(leader)].Leads {
@@ -144,8 +145,8 @@ func allLostLeader(answers map[string]rpc.HeartbeatAnswer, leader raft.ServerID)
 	return true
 }
 
-// majorityHearsNothing reports whether a majority of the voters has heard nothing for a heartbeat timeout.
-func (r *Runtime) majorityHearsNothing(answers map[string]rpc.HeartbeatAnswer) bool {
+// majorityFindsLeaderSilent reports whether a majority of the voters has heard nothing for a heartbeat timeout.
+func (r *Runtime) majorityFindsLeaderSilent(answers map[string]rpc.HeartbeatAnswer) bool {
 	silent := 0
 	for _, a := range answers {
 		if a.Silence {
@@ -180,7 +181,7 @@ func (r *Runtime) isSuccessor(answers map[string]rpc.HeartbeatAnswer, term uint6
 	if len(complete) == 0 || len(answers) <= len(voters)/2 {
 		return false
 	}
-	return string(r.successors(complete)[0].ID) == r.Instance()
+	return string(r.preferredSuccessors(complete)[0].ID) == r.Instance()
 }
 
 // campaignAgain is called when this node has lost leadership. If its heartbeat timeout was shorter than the
@@ -199,7 +200,7 @@ func (r *Runtime) campaignAgain(ctx context.Context) {
 		asking, cancel := context.WithTimeout(ctx, led)
 		answers, missing := r.askVoters(asking)
 		cancel()
-		need := tuning.LongestOf(r.timeoutVotes(answers, missing))
+		need := tuning.LongestOf(r.timeoutRequests(answers, missing))
 		longer := max(r.Heartbeat(), tuning.Step(need.Heartbeat))
 		if len(answers) <= missing || longer == led || !unopposed() {
 			continue
@@ -207,7 +208,7 @@ func (r *Runtime) campaignAgain(ctx context.Context) {
 		if longer != r.Heartbeat() && r.SetHeartbeat(ctx, longer, need.Why) != nil {
 			return
 		}
-		r.lostLead.Store(nil) // do not delay the campaign: the timeout was at fault, not this node's link
+		r.lostLeadership.Store(nil) // do not delay the campaign: the timeout was at fault, not this node's link
 		if s := r.server.Load(); unopposed() && !r.shouldDelayCampaign(s, term+1) {
 			r.log.Info("lost the lead with too short a heartbeat: standing for election again", "heartbeat", longer)
 			s.trans.startElection(ctx)

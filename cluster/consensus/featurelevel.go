@@ -9,8 +9,9 @@ import (
 	"github.com/holdfast-cluster/holdfast/fsm"
 )
 
-// StoredLevel returns a lower bound of the cluster's feature level, from this node's snapshot and log. It needs no
-// leader: even an uncommitted entry carries a level only after the raise to that level was committed.
+// StoredLevel returns a lower bound of the cluster's feature level, from this node's snapshot and log. It needs
+// no leader, because even uncommitted entries can be trusted for this: a leader stamps entries only with a
+// feature level that is already committed.
 func (r *Runtime) StoredLevel() (int, error) {
 	log := r.storage.Load().log
 	last, err := log.LastIndex()

@@ -6,8 +6,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// HadOneVoter reports whether the cluster has two voters, and had only one before that. It returns false if neither
-// the log nor the newest snapshot reaches back so far.
+// HadOneVoter reports whether the cluster has grown from one voter to its current two. It returns false if the
+// earlier configuration is in neither the log nor the newest snapshot.
 func (t *Term) HadOneVoter() bool {
 	if countVoters(t.Servers()) != 2 {
 		return false

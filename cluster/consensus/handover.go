@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	transferTries = 3           // attempts of TransferAmong; the chosen voter may have just died
-	confirmWithin = time.Second // minimum time that a follower gets to confirm an entry
+	transferTries     = 3           // attempts of TransferAmong; the chosen voter may have just died
+	minConfirmTimeout = time.Second // minimum time that a follower gets to confirm an entry
 )
 
 var (
@@ -24,14 +24,14 @@ var (
 	errUnconfirmed = errors.New("the latest log entry was not confirmed in time")
 )
 
-// TransferLeadership transfers leadership to a server or, if to is nil, to any other voter that
-// is up to date.
+// TransferLeadership transfers leadership to the given server. With a nil server, it chooses any other voter
+// that is up to date.
 func (t *Term) TransferLeadership(ctx context.Context, to *raft.Server) error {
 	if to == nil {
 		return t.TransferAmong(ctx, nil)
 	}
 	// Check the target first, so that writes are not paused for one that is down.
-	err := t.checkAnswers(ctx, []raft.Server{*to}, 1)
+	err := t.checkReplication(ctx, []raft.Server{*to}, 1)
 	if err == nil {
 		err = t.tryTransfer(ctx, []raft.Server{*to})
 	}
@@ -45,7 +45,7 @@ func (t *Term) TransferLeadership(ctx context.Context, to *raft.Server) error {
 // given, it prefers those that are not slow.
 func (t *Term) TransferAmong(ctx context.Context, voters []raft.Server) error {
 	if len(voters) == 0 {
-		voters = t.runtime.successors(t.otherVoters())
+		voters = t.runtime.preferredSuccessors(t.otherVoters())
 	}
 	err := t.tryTransfer(ctx, voters)
 	for range transferTries - 1 {
@@ -87,9 +87,9 @@ func (t *Term) tryTransfer(ctx context.Context, candidates []raft.Server) error 
 // writes until the target is back, also in later terms.
 func (t *Term) handOver(ctx context.Context, candidates []raft.Server, index uint64) error {
 	server := t.runtime.server.Load()
-	ctx, cancel := context.WithTimeout(ctx, 2*t.runtime.timeout())
+	ctx, cancel := context.WithTimeout(ctx, 2*t.runtime.effectiveTimeout())
 	defer cancel()
-	ready := server.trans.commits.awaitMatch(ctx, candidates, 1, index)
+	ready := server.trans.commitNotifier.awaitMatch(ctx, candidates, 1, index)
 	switch {
 	case t.Deposed():
 		return t.runtime.NotLeader()
@@ -126,15 +126,16 @@ func (t *Term) otherVoters() []raft.Server {
 	return slices.DeleteFunc(t.runtime.votingServers(), func(s raft.Server) bool { return string(s.ID) == t.runtime.Instance() })
 }
 
-// checkAnswers commits an empty entry, and fails unless at least count of the given servers soon confirm it.
-func (t *Term) checkAnswers(ctx context.Context, servers []raft.Server, count int) error {
+// checkReplication commits an empty entry, and fails if fewer than the given number of servers store it in
+// time.
+func (t *Term) checkReplication(ctx context.Context, servers []raft.Server, count int) error {
 	if _, err := t.Propose(ctx, Fence{}); err != nil {
 		return err
 	}
 	server := t.runtime.server.Load()
-	ctx, cancel := context.WithTimeout(ctx, max(confirmWithin, t.runtime.timeout()))
+	ctx, cancel := context.WithTimeout(ctx, max(minConfirmTimeout, t.runtime.effectiveTimeout()))
 	defer cancel()
-	if len(server.trans.commits.awaitMatch(ctx, servers, count, t.CommitIndex())) < count {
+	if len(server.trans.commitNotifier.awaitMatch(ctx, servers, count, t.CommitIndex())) < count {
 		return errUnconfirmed
 	}
 	return nil
@@ -148,7 +149,7 @@ func (t *Term) CheckRemoval(ctx context.Context, id raft.ServerID) error {
 		return nil
 	}
 	others = slices.Delete(others, i, i+1)
-	err := t.checkAnswers(ctx, others, (len(others)+1)/2) // a majority together with this node
+	err := t.checkReplication(ctx, others, (len(others)+1)/2) // a majority together with this node
 	if errors.Is(err, errUnconfirmed) {
 		return &rpc.RefusedError{Code: placement.NotReady, Detail: "too few of the other voters answer to form a majority: start or remove them first"}
 	}
@@ -156,7 +157,7 @@ func (t *Term) CheckRemoval(ctx context.Context, id raft.ServerID) error {
 }
 
 // Transfer transfers leadership to the given voter. With an empty node id, it chooses any voter that is up to
-// date. The parameter by names the requester, for the log message.
+// date. The last argument names the requester, for the log message.
 func (r *Runtime) Transfer(ctx context.Context, to placement.NodeID, by string) error {
 	term := r.Term()
 	if term == nil {

@@ -21,19 +21,20 @@ import (
 
 // Timing of changes to the heartbeat timeout.
 const (
-	tuneEvery = 2 * time.Second // how often the leader checks whether the timeout should change
+	tuneHeartbeatEvery = 2 * time.Second // how often the leader checks whether the timeout should change
 	// leaseCheckEvery limits how often the leader checks whether lease_ttl has changed.
-	leaseCheckEvery = 100 * time.Millisecond
-	changeTimeout   = 15 * time.Second // for a server to restart raft and hear from a leader again
+	leaseCheckEvery        = 100 * time.Millisecond
+	heartbeatChangeTimeout = 15 * time.Second // time to restart raft and hear from a leader again
 	// A voter suspects that its heartbeat timeout is too short for an election once it has had no leader for
-	// leaderlessMin, and for leaderlessHeartbeats timeouts.
-	leaderlessMin        = 3 * time.Second
-	leaderlessHeartbeats = 10
-	// A standby starts no election, so it needs few heartbeats. It switches to the longest heartbeat timeout after
-	// standbyAfter. The leader must not send fewer heartbeats before that. So it waits until the standby reports the
-	// switch, or for standbyRounds times tuneEvery since the standby was last unreachable.
-	standbyAfter  = 10 * time.Second
-	standbyRounds = 10
+	// leaderlessMinDuration, and for leaderlessMinTimeouts timeouts.
+	leaderlessMinDuration = 3 * time.Second
+	leaderlessMinTimeouts = 10
+	// A standby starts no election, so it needs few heartbeats. After standbySwitchDelay, it switches to the
+	// longest heartbeat timeout. The leader keeps sending heartbeats at the full rate until the standby reports
+	// that switch. Without a report, the leader assumes the switch after standbyChecksMin checks in a row,
+	// tuneHeartbeatEvery apart.
+	standbySwitchDelay = 10 * time.Second
+	standbyChecksMin   = 10
 )
 
 // TuneHeartbeat sets the other voters' heartbeat timeout to what the fastest majority needs, until ctx ends
@@ -43,7 +44,7 @@ func (t *Term) TuneHeartbeat(ctx context.Context) {
 	var rule tuning.Rule
 	r := t.runtime
 	lease := r.View().Config.LeaseTTL
-	for first := true; ctx.Err() == nil; r.awaitTuning(ctx, lease) {
+	for first := true; ctx.Err() == nil; r.awaitNextTuning(ctx, lease) {
 		if now := r.View().Config.LeaseTTL; now != lease {
 			rule.Hurry = now < lease
 			lease = now
@@ -52,7 +53,7 @@ func (t *Term) TuneHeartbeat(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		votes := append(r.timeoutVotes(answers, missing), t.roundTripVotes()...)
+		votes := append(r.timeoutRequests(answers, missing), t.roundTripTimeouts()...)
 		// The first iteration only raises the timeout, because a leader whose timeout is too short may soon be deposed.
 		// Any other change can wait until the voters are known.
 		early := first
@@ -65,8 +66,8 @@ func (t *Term) TuneHeartbeat(ctx context.Context) {
 		// A missing answer normally keeps the timeout from falling. But if the timeout is so long that it prolongs
 		// leases, the answers of a majority are enough: one voter that is down must not keep leases long.
 		unsure := missing >= len(answers) || missing > 0 && agreed.Timeout <= tuning.Harmless
-		unsure = unsure || r.hasUsefulTransfer() // an election would restart the transfer of the snapshot
-		rule.Patience = time.Duration(r.patience.Load())
+		unsure = unsure || r.isCatchUpOnTrack() // an election would restart the transfer of the snapshot
+		rule.Patience = time.Duration(r.timeoutLoweringDelay.Load())
 		next, why := rule.Next(t.clusterTime(), agreed.Timeout, r.Heartbeat(), agreed.Since, votes, unsure)
 		if next != agreed.Timeout {
 			r.log.Info("changing the heartbeat of all voters", "heartbeat", next, "was", agreed.Timeout, "why", why)
@@ -80,20 +81,20 @@ func (t *Term) TuneHeartbeat(ctx context.Context) {
 				if ctx.Err() == nil {
 					r.log.Warn("a proposal of the leader failed", "what", "heartbeat", "operations", 1, "error", err)
 				}
-				continue // retried after tuneEvery
+				continue // retried after tuneHeartbeatEvery
 			}
 			agreed = r.View().Heartbeat
 		}
-		r.storage.Load().log.SetWriteLimit(logstore.WriteLimit(r.timeout()))
+		r.storage.Load().log.SetWriteLimit(logstore.WriteLimit(r.effectiveTimeout()))
 		if agreed.Timeout > 0 {
-			t.spreadHeartbeat(ctx, agreed, answers)
+			t.rollOutTimeout(ctx, agreed, answers)
 		}
 	}
 }
 
-// awaitTuning waits for tuneEvery, or until lease_ttl differs from the given value.
-func (r *Runtime) awaitTuning(ctx context.Context, lease time.Duration) {
-	ctx, cancel := context.WithTimeout(ctx, tuneEvery)
+// awaitNextTuning waits for tuneHeartbeatEvery, or until lease_ttl differs from the given value.
+func (r *Runtime) awaitNextTuning(ctx context.Context, lease time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, tuneHeartbeatEvery)
 	defer cancel()
 	for view := r.View(); view.Config.LeaseTTL == lease && ctx.Err() == nil; view = r.View() {
 		select {
@@ -110,25 +111,25 @@ func (t *Term) reduceStandbyHeartbeats() {
 	if t.runtime.View().FeatureLevel < feature.Standbys {
 		return
 	}
-	trips := &t.runtime.server.Load().trans.trips
+	trips := &t.runtime.server.Load().trans.heartbeats
 	for _, s := range t.Servers() {
 		trips.recordSuffrage(s.ID, s.Suffrage == raft.Voter)
 	}
 }
 
-// prepareVoter switches a standby to the voters' heartbeat timeout, before the standby is promoted.
-func (t *Term) prepareVoter(ctx context.Context, s raft.Server) error {
-	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
+// prepareForPromotion switches a standby to the voters' heartbeat timeout, before the standby is promoted.
+func (t *Term) prepareForPromotion(ctx context.Context, s raft.Server) error {
+	ctx, cancel := context.WithTimeout(ctx, heartbeatChangeTimeout)
 	defer cancel()
-	t.runtime.server.Load().trans.trips.recordSuffrage(s.ID, true)
+	t.runtime.server.Load().trans.heartbeats.recordSuffrage(s.ID, true)
 	heartbeat := cmp.Or(t.runtime.View().Heartbeat.Timeout, t.runtime.Heartbeat())
 	_, err := t.runtime.askVoter(ctx, s, rpc.HeartbeatRequest{Heartbeat: heartbeat, Why: "it is about to vote"})
 	return err
 }
 
-// spreadHeartbeat switches the other voters to the given heartbeat timeout, one at a time, the fastest first.
+// rollOutTimeout switches the other voters to the given heartbeat timeout, one at a time, the fastest first.
 // Voters that did not answer are left for a later call.
-func (t *Term) spreadHeartbeat(ctx context.Context, to placement.Heartbeat, answers map[string]rpc.HeartbeatAnswer) {
+func (t *Term) rollOutTimeout(ctx context.Context, to placement.Heartbeat, answers map[string]rpc.HeartbeatAnswer) {
 	others := slices.DeleteFunc(t.otherVoters(), func(s raft.Server) bool {
 		answer, ok := answers[string(s.ID)]
 		return !ok || answer.Running == to.Timeout || answer.Receiving // restarting raft would abort a snapshot
@@ -137,14 +138,15 @@ func (t *Term) spreadHeartbeat(ctx context.Context, to placement.Heartbeat, answ
 		return cmp.Compare(answers[string(a.ID)].Heartbeat, answers[string(b.ID)].Heartbeat)
 	})
 	for _, s := range others {
-		t.changeVoter(ctx, s, to)
+		t.changeVoterTimeout(ctx, s, to)
 	}
 }
 
-// changeVoter makes a voter change its heartbeat timeout, and waits until the voter has heard from a leader again.
-func (t *Term) changeVoter(ctx context.Context, s raft.Server, to placement.Heartbeat) {
+// changeVoterTimeout makes a voter change its heartbeat timeout, and waits until the voter has heard from a
+// leader again.
+func (t *Term) changeVoterTimeout(ctx context.Context, s raft.Server, to placement.Heartbeat) {
 	r := t.runtime
-	asking, cancel := context.WithTimeout(ctx, changeTimeout)
+	asking, cancel := context.WithTimeout(ctx, heartbeatChangeTimeout)
 	defer cancel()
 	answer, err := r.askVoter(asking, s, rpc.HeartbeatRequest{Heartbeat: to.Timeout, Why: to.Reason})
 	switch {
@@ -171,11 +173,11 @@ func (r *Runtime) WatchElections(ctx context.Context) error {
 	began, standby, last := since, since, r.Heartbeat() // standby: when this node last was a voter, or changed its timeout
 	for beat.Wait(ctx, time.Second) {
 		now, votes, running := r.cfg.Elapsed(), r.isVoter(), r.Heartbeat()
-		r.patience.Store(int64(patience.Observe(now-began, r.View().Heartbeat.Timeout)))
+		r.timeoutLoweringDelay.Store(int64(patience.Observe(now-began, r.View().Heartbeat.Timeout)))
 		if votes || running != last {
 			standby, last = now, running
 		}
-		if want, why := r.standbyHeartbeat(now - standby); !votes && want != running {
+		if want, why := r.standbyTimeout(now - standby); !votes && want != running {
 			if err := r.SetHeartbeat(ctx, want, why); err != nil && ctx.Err() == nil {
 				return err
 			}
@@ -187,8 +189,8 @@ func (r *Runtime) WatchElections(ctx context.Context) error {
 		if now-since < max(time.Second, 3*running) {
 			continue
 		}
-		stuck := r.Leader() == nil && now-since >= max(leaderlessMin, leaderlessHeartbeats*running)
-		longer := r.longerHeartbeat(ctx, running, stuck)
+		stuck := r.Leader() == nil && now-since >= max(leaderlessMinDuration, leaderlessMinTimeouts*running)
+		longer := r.timeoutForElection(ctx, running, stuck)
 		if stuck {
 			since = now
 		}
@@ -204,31 +206,31 @@ func (r *Runtime) WatchElections(ctx context.Context) error {
 	return nil
 }
 
-// standbyHeartbeat returns the heartbeat timeout that a standby should use. age is how long this node has been a
+// standbyTimeout returns the heartbeat timeout that a standby should use. age is how long this node has been a
 // standby with its current timeout.
-func (r *Runtime) standbyHeartbeat(age time.Duration) (heartbeat time.Duration, why string) {
+func (r *Runtime) standbyTimeout(age time.Duration) (heartbeat time.Duration, why string) {
 	running, agreed := r.Heartbeat(), r.View().Heartbeat
 	_, receiving := r.Receiving() // restarting raft would abort the transfer of a snapshot
 	switch {
 	case agreed.Timeout == 0 || running == tuning.Longest || receiving:
 		return running, ""
-	case age > standbyAfter:
+	case age > standbySwitchDelay:
 		return tuning.Longest, "a standby starts no election"
 	}
 	return tuning.Step(agreed.Timeout), agreed.Reason
 }
 
-// longerHeartbeat returns a heartbeat timeout with which the voters may elect a leader. It returns the running
-// timeout if no majority answers, or if some voter leads. stuck means that elections with the running timeout have
-// failed for a while; the timeout then rises even if no voter's measurements ask for that.
-func (r *Runtime) longerHeartbeat(ctx context.Context, running time.Duration, stuck bool) time.Duration {
+// timeoutForElection returns a heartbeat timeout with which the voters may elect a leader. It returns the
+// running timeout if no majority answers, or if some voter leads. stuck means that elections with the running
+// timeout have failed for a while; the timeout then rises even if no voter's measurements ask for that.
+func (r *Runtime) timeoutForElection(ctx context.Context, running time.Duration, stuck bool) time.Duration {
 	answers, missing := r.askVoters(ctx)
 	led := slices.ContainsFunc(slices.Collect(maps.Values(answers)), func(a rpc.HeartbeatAnswer) bool { return a.Leads })
 	if len(answers) <= missing || led {
 		return running
 	}
 	// Step rounds to a timeout that raft accepts, whatever the voters have answered.
-	longest := max(running, tuning.Step(tuning.LongestOf(r.timeoutVotes(answers, missing)).Heartbeat))
+	longest := max(running, tuning.Step(tuning.LongestOf(r.timeoutRequests(answers, missing)).Heartbeat))
 	if !stuck {
 		return longest
 	}

@@ -18,7 +18,7 @@ func (r *Runtime) LateVoters(ctx context.Context) []placement.NodeID {
 		return nil
 	}
 	server := r.server.Load()
-	ctx, cancel := context.WithTimeout(ctx, max(confirmWithin, r.timeout()))
+	ctx, cancel := context.WithTimeout(ctx, max(minConfirmTimeout, r.effectiveTimeout()))
 	defer cancel()
 	committed := t.CommitIndex()
 	voters := t.otherVoters()
@@ -30,8 +30,8 @@ func (r *Runtime) LateVoters(ctx context.Context) []placement.NodeID {
 			continue
 		}
 		asking.Go(func() {
-			_, err := t.verifier.term(ctx, voter) // call the voter: in an idle cluster, even a dead one has all entries
-			if err != nil || len(server.trans.commits.awaitMatch(ctx, []raft.Server{voter}, 1, committed)) == 0 {
+			_, err := t.verifier.fetchTerm(ctx, voter) // call the voter: in an idle cluster, even a dead one has all entries
+			if err != nil || len(server.trans.commitNotifier.awaitMatch(ctx, []raft.Server{voter}, 1, committed)) == 0 {
 				late[i] = n.ID
 			}
 		})

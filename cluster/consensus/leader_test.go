@@ -153,11 +153,11 @@ func TestHeartbeatInterval(t *testing.T) {
 func TestChangesAreSerial(t *testing.T) {
 	withSlowLeader(t, func(t *testing.T, l *slowLeader) {
 		r := New(Config{Metrics: new(metrics.Metrics)})
-		s := &server{raft: l.Raft, trans: l.beats.serialTransport, pendingChange: make(chan struct{}, 1)}
+		s := &server{raft: l.Raft, trans: l.beats.serialTransport, pendingConfigChange: make(chan struct{}, 1)}
 		r.server.Store(s)
 		term := &Term{
 			Number: l.CurrentTerm(), runtime: r, raft: l.Raft,
-			membershipLock: make(chan struct{}, 1), pendingChange: s.pendingChange,
+			membershipLock: make(chan struct{}, 1), pendingConfigChange: s.pendingConfigChange,
 		}
 		hold := make(chan struct{})
 		l.held.Store(&hold)

@@ -16,31 +16,31 @@ const locateTimeout = time.Second
 // state and the raft configuration change only with a quorum, which may need the new addresses, and gossip accepts
 // a new address only after it has declared the old one dead.
 //
-// An instance keeps its address as long as it answers there, so that a process on a copy of its
-// data directory cannot attract its streams.
+// The locator sticks to an instance's current address while the instance answers there. Otherwise a second
+// process, started on a copy of the data directory, could take over the instance's traffic.
 type locator struct {
-	wake chan struct{} // size 1: there are instances to find
+	wake chan struct{} // size 1: signaled when a search is queued
 
 	mu              sync.Mutex
-	claimed         map[string]claim  // what each instance advertised in its last handshake
-	found           map[string]string // the address at which the last search found each instance
-	instancesToFind map[string]bool   // instances to search for
-	searching       map[string]bool
+	advertised      map[string]advertisement // what each instance advertised in its last handshake
+	foundAddresses  map[string]string        // the address at which the last search found each instance
+	instancesToFind map[string]bool          // instances to search for
+	activeSearches  map[string]bool
 }
 
-// claim is what a handshake says about an instance.
-type claim struct{ address, process string }
+// advertisement is the address and process id that an instance has sent in a handshake.
+type advertisement struct{ address, process string }
 
 func newLocator() *locator {
 	return &locator{
-		wake:    make(chan struct{}, 1),
-		claimed: map[string]claim{}, found: map[string]string{},
-		instancesToFind: map[string]bool{}, searching: map[string]bool{},
+		wake:       make(chan struct{}, 1),
+		advertised: map[string]advertisement{}, foundAddresses: map[string]string{},
+		instancesToFind: map[string]bool{}, activeSearches: map[string]bool{},
 	}
 }
 
-// request queues a search for an instance. The caller must hold l.mu.
-func (l *locator) request(instance string) {
+// queueSearch queues a search for an instance. The caller must hold l.mu.
+func (l *locator) queueSearch(instance string) {
 	l.instancesToFind[instance] = true
 	select {
 	case l.wake <- struct{}{}:
@@ -48,21 +48,21 @@ func (l *locator) request(instance string) {
 	}
 }
 
-// correct overrides the addresses in a new book with those that searches have found. It forgets a found address
-// once all other sources agree with it, or no longer list the instance.
-func (l *locator) correct(b *addressBook) {
+// applyFoundAddresses overrides the addresses in a new book with those that searches have found. It forgets a
+// found address once all other sources agree with it, or no longer list the instance.
+func (l *locator) applyFoundAddresses(b *addressBook) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for instance := range l.claimed {
-		if len(b.listed[instance]) == 0 {
-			delete(l.claimed, instance)
+	for instance := range l.advertised {
+		if len(b.listedAddresses[instance]) == 0 {
+			delete(l.advertised, instance)
 		}
 	}
-	for instance, address := range l.found {
-		if slices.ContainsFunc(b.listed[instance], func(a string) bool { return a != address }) {
-			b.address[instance] = address
+	for instance, address := range l.foundAddresses {
+		if slices.ContainsFunc(b.listedAddresses[instance], func(a string) bool { return a != address }) {
+			b.addressByInstance[instance] = address
 		} else {
-			delete(l.found, instance)
+			delete(l.foundAddresses, instance)
 		}
 	}
 }
@@ -77,33 +77,34 @@ func (r *Runtime) Heard(peer transport.Identity, address string) {
 	l := r.locator
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	last, known := l.claimed[instance]
-	l.claimed[instance] = claim{address, peer.Process}
-	if l.claimed[instance] != last && (known || address != now) {
-		l.request(instance)
+	last, known := l.advertised[instance]
+	l.advertised[instance] = advertisement{address, peer.Process}
+	if l.advertised[instance] != last && (known || address != now) {
+		l.queueSearch(instance)
 	}
 }
 
 // Missed records that a dial has failed. If another address is known for the instance, a search begins.
 func (r *Runtime) Missed(to transport.Target) {
-	if len(r.candidates(to.Instance)) < 2 {
+	if len(r.candidateAddresses(to.Instance)) < 2 {
 		return
 	}
 	l := r.locator
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.searching[to.Instance] { // a search's own failed dials must not queue another search
-		l.request(to.Instance)
+	if !l.activeSearches[to.Instance] { // a search's own failed dials must not queue another search
+		l.queueSearch(to.Instance)
 	}
 }
 
-// candidates returns the addresses at which an instance may be, starting with the one in use.
-func (r *Runtime) candidates(instance string) []string {
+// candidateAddresses returns the addresses at which an instance may be, starting with the one in use.
+func (r *Runtime) candidateAddresses(instance string) []string {
 	book, l := r.addresses(), r.locator
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var all []string
-	for _, address := range append([]string{book.address[instance], l.claimed[instance].address}, book.listed[instance]...) {
+	for _, address := range append([]string{book.addressByInstance[instance], l.advertised[instance].address},
+		book.listedAddresses[instance]...) {
 		if address != "" && !slices.Contains(all, address) {
 			all = append(all, address)
 		}
@@ -111,8 +112,7 @@ func (r *Runtime) candidates(instance string) []string {
 	return all
 }
 
-// Locate searches for instances that [Runtime.Heard] or [Runtime.Missed] suggest have moved,
-// until ctx ends.
+// Locate runs the address searches that [Runtime.Heard] and [Runtime.Missed] have queued, until ctx ends.
 func (r *Runtime) Locate(ctx context.Context) error {
 	var searches sync.WaitGroup
 	for l := r.locator; ; {
@@ -124,9 +124,9 @@ func (r *Runtime) Locate(ctx context.Context) error {
 		}
 		l.mu.Lock()
 		for instance := range l.instancesToFind {
-			if !l.searching[instance] {
+			if !l.activeSearches[instance] {
 				delete(l.instancesToFind, instance)
-				l.searching[instance] = true
+				l.activeSearches[instance] = true
 				searches.Go(func() { r.locate(ctx, instance) })
 			}
 		}
@@ -138,24 +138,24 @@ func (r *Runtime) Locate(ctx context.Context) error {
 func (r *Runtime) locate(ctx context.Context, instance string) {
 	was, address := r.AddressOf(instance), ""
 	var peer transport.Identity
-	for _, candidate := range r.candidates(instance) {
-		if answered, ok := r.reach(ctx, transport.Target{Instance: instance, Address: candidate}); ok {
+	for _, candidate := range r.candidateAddresses(instance) {
+		if answered, ok := r.identifyPeer(ctx, transport.Target{Instance: instance, Address: candidate}); ok {
 			peer, address = answered, candidate
 			break
 		}
 	}
 	l := r.locator
 	l.mu.Lock()
-	delete(l.searching, instance)
-	delete(l.found, instance)
+	delete(l.activeSearches, instance)
+	delete(l.foundAddresses, instance)
 	if address != "" {
-		l.found[instance] = address
+		l.foundAddresses[instance] = address
 	}
 	if l.instancesToFind[instance] {
-		l.request(instance)
+		l.queueSearch(instance)
 	}
 	l.mu.Unlock()
-	r.book.Store(nil)
+	r.addressCache.Store(nil)
 	if address == "" {
 		return
 	}
@@ -167,12 +167,12 @@ func (r *Runtime) locate(ctx context.Context, instance string) {
 
 // AnswersAt reports whether an instance answers at an address within a second.
 func (r *Runtime) AnswersAt(ctx context.Context, to transport.Target) bool {
-	_, ok := r.reach(ctx, to)
+	_, ok := r.identifyPeer(ctx, to)
 	return ok
 }
 
-// reach returns the identity of the target if it answers in time.
-func (r *Runtime) reach(ctx context.Context, to transport.Target) (_ transport.Identity, ok bool) {
+// identifyPeer returns the identity of the target if it answers in time.
+func (r *Runtime) identifyPeer(ctx context.Context, to transport.Target) (_ transport.Identity, ok bool) {
 	ctx, cancel := context.WithTimeout(ctx, locateTimeout)
 	defer cancel()
 	conn, err := r.cfg.Port.DialTarget(ctx, transport.KindRPC, to)

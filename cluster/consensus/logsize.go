@@ -16,33 +16,33 @@ import (
 const (
 	// logBytesDefault is the default of [Snapshots.LogBytes].
 	logBytesDefault = 96 << 20
-	// storedOverhead is about how many bytes the log needs for an entry, beside its data.
-	storedOverhead = 128
-	// trailingMin is how many entries stay in the log after a snapshot, however large they are. It must exceed the
-	// number of uncommitted entries that a deposed leader can have, or raft may send that server the same snapshot
-	// forever. That number is small, because a leader proposes one entry at a time.
-	trailingMin = 64
-	// snapshotRetry is the pause after a snapshot has failed.
-	snapshotRetry = 5 * time.Second
+	// storedEntryOverhead is about how many bytes the log needs for an entry, beside its data.
+	storedEntryOverhead = 128
+	// trailingEntriesMin is how many entries stay in the log after a snapshot, however large they are. It must
+	// exceed the number of uncommitted entries that a deposed leader can have, or raft may send that server the
+	// same snapshot forever. That number is small, because a leader proposes one entry at a time.
+	trailingEntriesMin = 64
+	// snapshotRetryDelay is the pause after a snapshot has failed.
+	snapshotRetryDelay = 5 * time.Second
 )
 
 // logGrowth counts the bytes of applied entries, and tells BoundLog when to measure the log again.
 type logGrowth struct {
-	bytesLeft atomic.Int64  // bytes that may be applied before the next measurement
-	due       chan struct{} // size 1: signaled when those bytes are used up
+	bytesLeft      atomic.Int64  // bytes that may be applied before the next measurement
+	measurementDue chan struct{} // size 1: signaled when those bytes are used up
 }
 
 // add counts an entry that is applied.
 func (g *logGrowth) add(entry *raft.Log) {
 	if g.bytesLeft.Add(-storedBytes(entry)) < 0 {
 		select {
-		case g.due <- struct{}{}:
+		case g.measurementDue <- struct{}{}:
 		default:
 		}
 	}
 }
 
-func storedBytes(entry *raft.Log) int64 { return int64(len(entry.Data)) + storedOverhead }
+func storedBytes(entry *raft.Log) int64 { return int64(len(entry.Data)) + storedEntryOverhead }
 
 // logLimit returns the size of the log, in bytes, at which it is truncated. The limit grows with the size of a
 // snapshot. So writing snapshots costs no more than writing entries, and a follower has time to install a snapshot
@@ -51,13 +51,14 @@ func (r *Runtime) logLimit() int64 {
 	return max(cmp.Or(r.cfg.Snapshots.LogBytes, logBytesDefault), 3*r.snapshotBytes.Load()/2)
 }
 
-// retainedMax returns how many bytes of entries a compaction keeps for a follower that receives a snapshot. The
-// follower needs all entries after the snapshot, including those written during the transfer. If its link can keep
-// up with the writes at all, the latter are smaller than the snapshot.
-func retainedMax(limit int64) int64 { return limit + limit/4 }
+// maxRetainedBytes returns how many bytes of entries a compaction keeps for a follower that receives a
+// snapshot. The follower needs all entries after the snapshot, including those written during the transfer.
+// Those new entries are smaller than the snapshot, unless the link is too slow ever to catch up.
+func maxRetainedBytes(limit int64) int64 { return limit + limit/4 }
 
-// extendedLimit returns the higher size limit that applies while the log keeps entries for such a follower.
-func extendedLimit(limit int64) int64 { return limit + limit/3 }
+// logLimitDuringCatchUp returns the higher size limit that applies while the log keeps entries for a follower
+// that receives a snapshot.
+func logLimitDuringCatchUp(limit int64) int64 { return limit + limit/3 }
 
 // DiskBytes returns how much room the log and the snapshots may take.
 func (r *Runtime) DiskBytes() int64 {
@@ -69,7 +70,7 @@ func (r *Runtime) DiskBytes() int64 {
 
 // BoundLog keeps the log within its limit in bytes until ctx ends. raft itself counts only entries.
 func (r *Runtime) BoundLog(ctx context.Context) error {
-	growth := &r.machine.growth
+	growth := &r.machine.logGrowth
 	for failing := false; ctx.Err() == nil; {
 		growth.bytesLeft.Store(r.logLimit()) // count the entries that are applied during the truncation
 		allowed := growth.bytesLeft.Load()
@@ -79,17 +80,17 @@ func (r *Runtime) BoundLog(ctx context.Context) error {
 				r.log.Warn("cannot truncate the raft log yet", "error", err)
 			}
 			failing = true
-			wait.Sleep(ctx, snapshotRetry)
+			wait.Sleep(ctx, snapshotRetryDelay)
 			continue
 		}
 		failing = false
 		select {
-		case <-growth.due: // discard an outdated signal
+		case <-growth.measurementDue: // discard an outdated signal
 		default:
 		}
 		if growth.bytesLeft.Add(room-allowed) >= 0 {
 			select {
-			case <-growth.due:
+			case <-growth.measurementDue:
 			case <-ctx.Done():
 			}
 		}
@@ -108,12 +109,12 @@ func (r *Runtime) truncateIfLarge(ctx context.Context) (roomBytes int64, err err
 	}
 	s, usual := r.server.Load(), r.raftConfig(0).TrailingLogs
 	keep := func(entries uint64) error {
-		return s.reload(func(c *raft.ReloadableConfig) { c.TrailingLogs = entries })
+		return s.reloadConfig(func(c *raft.ReloadableConfig) { c.TrailingLogs = entries })
 	}
-	if err := keep(min(max(trailing, trailingMin), usual)); err != nil {
+	if err := keep(min(max(trailing, trailingEntriesMin), usual)); err != nil {
 		return 0, err
 	}
-	if err := errors.Join(r.await(ctx, func() raft.Future { return s.raft.Snapshot() }), keep(usual)); err != nil {
+	if err := errors.Join(r.awaitFuture(ctx, func() raft.Future { return s.raft.Snapshot() }), keep(usual)); err != nil {
 		return 0, fmt.Errorf("write a snapshot: %w", err)
 	}
 	r.measureSnapshot()
@@ -122,7 +123,7 @@ func (r *Runtime) truncateIfLarge(ctx context.Context) (roomBytes int64, err err
 	}
 	limit = r.logLimit()
 	total, _, err = measureLog(r.storage.Load().log, 0)
-	return min(limit-limit/3, extendedLimit(limit)-min(total, retainedMax(limit))), err
+	return min(limit-limit/3, logLimitDuringCatchUp(limit)-min(total, maxRetainedBytes(limit))), err
 }
 
 // measureSnapshot notes the size of the newest snapshot.
@@ -160,9 +161,9 @@ func measureLog(log raft.LogStore, trailingBytes int64) (totalBytes int64, trail
 	return totalBytes, trailing, err
 }
 
-// reload changes some of raft's settings. raft can only replace all of them at once, so a lock keeps concurrent
+// reloadConfig changes some of raft's settings. raft can only replace all of them at once, so a lock keeps concurrent
 // callers from undoing each other's changes.
-func (s *server) reload(change func(*raft.ReloadableConfig)) error {
+func (s *server) reloadConfig(change func(*raft.ReloadableConfig)) error {
 	s.reloadMu.Lock()
 	defer s.reloadMu.Unlock()
 	c := s.raft.ReloadableConfig()

@@ -14,9 +14,9 @@ import (
 
 // Thresholds for detecting that the leader's log hangs.
 const (
-	stallAfter       = time.Second
-	stallEvery       = stallAfter / 5
-	stallSpeedFactor = 4 // the other voters must write this many times faster than the log has hung
+	logStallThreshold  = time.Second
+	logStallCheckEvery = logStallThreshold / 5
+	stallSpeedFactor   = 4 // the other voters must finish a write in a quarter of the stall's duration
 )
 
 // WatchLog hands leadership over if a write to this node's log hangs while the disks of a majority work
@@ -27,29 +27,29 @@ func (t *Term) WatchLog(ctx context.Context) {
 	log := r.storage.Load().log
 	var asking sync.WaitGroup
 	others := newLeaseVerifier(r, t.raft, t.Number)
-	others.write = func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() } // this node does not count
-	for beat.Wait(ctx, stallEvery) {
+	others.writeOwnDisk = func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() } // this node does not count
+	for beat.Wait(ctx, logStallCheckEvery) {
 		hung := log.Stalled()
-		if hung < stallAfter {
+		if hung < logStallThreshold {
 			continue
 		}
 		quickly, cancel := context.WithTimeout(ctx, hung/stallSpeedFactor)
-		err := others.verify(quickly, &asking) // fails once another node leads, so a new leader is not deposed
+		err := others.askMajority(quickly, &asking) // fails once another node leads, so a new leader is not deposed
 		cancel()
 		if err != nil || log.Stalled() < hung {
 			continue
 		}
 		r.log.Warn("the raft log hangs, unlike those of the other voters: asking one of them to lead", "for", hung)
 		// raft learns of the next term only when the write ends, so the outcome is not known here.
-		_ = t.handOver(ctx, r.successors(t.otherVoters()), t.CommitIndex())
+		_ = t.handOver(ctx, r.preferredSuccessors(t.otherVoters()), t.CommitIndex())
 	}
 	asking.Wait()
 }
 
-// successors returns those of the voters that are best suited to lead. It first drops the voters that are slow,
-// sick or stalled, and then those that are not alive or should give up their votes. It stops before a step that
-// would leave no voter.
-func (r *Runtime) successors(voters []raft.Server) []raft.Server {
+// preferredSuccessors returns the voters that are best suited to lead. A first filter drops those that are
+// slow, sick or stalled. A second drops those that are not alive or should give up their votes. If a filter
+// would leave no voter, its input is returned.
+func (r *Runtime) preferredSuccessors(voters []raft.Server) []raft.Server {
 	nodes := NodesByInstance(r.View())
 	fit := slices.DeleteFunc(slices.Clone(voters), func(s raft.Server) bool {
 		n := nodes[string(s.ID)]

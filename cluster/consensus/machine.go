@@ -21,10 +21,10 @@ type machine struct {
 	fsm          *fsm.Machine
 	applySeconds metrics.Observer                      // seconds per entry
 	onApply      func(index, term uint64, data []byte) // Config.OnApply; may be nil
-	sync         func()                                // Config.SyncEntries; may be nil
+	syncEntries  func()                                // Config.SyncEntries; may be nil
 	failed       chan struct{}
-	growth       logGrowth
-	restores     atomic.Uint64 // how often a snapshot has replaced the state
+	logGrowth    logGrowth
+	restoreCount atomic.Uint64 // how often a snapshot has replaced the state
 
 	mu  sync.Mutex
 	err error
@@ -33,7 +33,7 @@ type machine struct {
 func newMachine(applySeconds metrics.Observer, observe func(index, term uint64, data []byte)) *machine {
 	return &machine{
 		fsm: fsm.New(), applySeconds: applySeconds, onApply: observe,
-		failed: make(chan struct{}), growth: logGrowth{due: make(chan struct{}, 1)},
+		failed: make(chan struct{}), logGrowth: logGrowth{measurementDue: make(chan struct{}, 1)},
 	}
 }
 
@@ -47,7 +47,7 @@ func (m *machine) Apply(entry *raft.Log) any {
 	if entry.Index <= m.fsm.View().Index {
 		return nil
 	}
-	m.growth.add(entry)
+	m.logGrowth.add(entry)
 	if m.onApply != nil {
 		m.onApply(entry.Index, entry.Term, entry.Data)
 	}
@@ -65,9 +65,9 @@ func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
 	if err := m.failure(); err != nil {
 		return nil, err
 	}
-	restores := m.restores.Load()
-	replaced := func() bool { return m.restores.Load() != restores }
-	return snapshot{m.fsm.View(), m.sync, replaced}, nil
+	restores := m.restoreCount.Load()
+	replaced := func() bool { return m.restoreCount.Load() != restores }
+	return snapshot{m.fsm.View(), m.syncEntries, replaced}, nil
 }
 
 // Restore replaces the state with that of a snapshot.
@@ -75,7 +75,7 @@ func (m *machine) Restore(from io.ReadCloser) error {
 	if err := m.failure(); err != nil {
 		return err
 	}
-	m.restores.Add(1)
+	m.restoreCount.Add(1)
 	err := m.fsm.Restore(from)
 	if errors.Is(err, fsm.ErrFatal) {
 		return m.fail(err)
@@ -101,26 +101,27 @@ func (m *machine) failure() error {
 
 // snapshot is a view that can be written while newer entries are applied.
 type snapshot struct {
-	view     *fsm.View
-	sync     func()
-	replaced func() bool // reports whether Restore was called after the view was captured
+	view         *fsm.View
+	syncEntries  func()
+	isSuperseded func() bool // reports whether Restore was called after the view was captured
 }
 
-// errReplaced cancels a local snapshot if a newer one from the leader was installed meanwhile. Otherwise raft
-// would treat the older snapshot as its latest, and the leader would have to send the newer one again.
-var errReplaced = errors.New("not needed: a newer snapshot has been installed")
+// errSnapshotSuperseded cancels a local snapshot if a newer one from the leader was installed meanwhile.
+// Otherwise raft would treat the older snapshot as its latest, and the leader would have to send the newer one
+// again.
+var errSnapshotSuperseded = errors.New("not needed: a newer snapshot has been installed")
 
 // Persist writes the view to the sink. It first makes the history of changes durable, because raft will not replay
 // the entries that the snapshot covers.
 func (s snapshot) Persist(sink raft.SnapshotSink) error {
-	if s.sync != nil {
-		s.sync()
+	if s.syncEntries != nil {
+		s.syncEntries()
 	}
 	if _, err := s.view.WriteTo(sink); err != nil {
 		return errors.Join(fmt.Errorf("write snapshot: %w", err), sink.Cancel())
 	}
-	if s.replaced() {
-		return errors.Join(errReplaced, sink.Cancel())
+	if s.isSuperseded() {
+		return errors.Join(errSnapshotSuperseded, sink.Cancel())
 	}
 	return sink.Close()
 }

@@ -19,34 +19,35 @@ import (
 
 // Settings for measuring this node's disk and timers.
 const (
-	lagEvery     = 200 * time.Millisecond
-	firstSamples = 5 // number of writes and timers that firstHeartbeat measures
-	firstTimer   = 2 * time.Millisecond
-	askTimeout   = time.Second
-	// standbyLagEvery replaces lagEvery on a standby, because no election depends on a standby's timers.
-	standbyLagEvery = time.Second
+	lagSampleEvery       = 200 * time.Millisecond
+	startupSamples       = 5 // number of writes and timers that initialHeartbeatTimeout measures
+	startupTimerDuration = 2 * time.Millisecond
+	askVoterTimeout      = time.Second
+	// standbyLagSampleEvery replaces lagSampleEvery on a standby, because no election depends on a standby's
+	// timers.
+	standbyLagSampleEvery = time.Second
 )
 
-// lag is how late timers fire under load. Heartbeats and elections depend on timers.
-type lag struct{ worst, fresh tuning.RecentMax }
+// timerLag is how late timers fire under load. Heartbeats and elections depend on timers.
+type timerLag struct{ longWindow, shortWindow tuning.RecentMax }
 
 // WatchTimers measures how late timers fire, until ctx ends.
 func (r *Runtime) WatchTimers(ctx context.Context) error {
 	for ctx.Err() == nil {
-		every := lagEvery
+		every := lagSampleEvery
 		if r.Heartbeat() == tuning.Longest && !r.isVoter() {
-			every = standbyLagEvery
+			every = standbyLagSampleEvery
 		}
 		if late := r.timerDelay(ctx, time.Until(beat.Next(ctx, every))); late < tuning.Stall {
-			r.lag.worst.Add(time.Now(), late)
-			r.lag.fresh.Add(time.Now(), late)
+			r.timerLag.longWindow.Add(time.Now(), late)
+			r.timerLag.shortWindow.Add(time.Now(), late)
 		}
 	}
 	return nil
 }
 
 // Lag returns how late timers have fired in the last few seconds.
-func (r *Runtime) Lag() time.Duration { return r.lag.fresh.Get(time.Now()) }
+func (r *Runtime) Lag() time.Duration { return r.timerLag.shortWindow.Get(time.Now()) }
 
 // timerDelay returns how late a timer fires.
 func (r *Runtime) timerDelay(ctx context.Context, timer time.Duration) time.Duration {
@@ -57,52 +58,53 @@ func (r *Runtime) timerDelay(ctx context.Context, timer time.Duration) time.Dura
 	return max(r.cfg.Elapsed()-began-timer, 0)
 }
 
-// firstHeartbeat returns the heartbeat timeout to start raft with: the last one that this node used, or else the
-// configured one. Without either, it briefly measures the disk and the timers.
-func (r *Runtime) firstHeartbeat(dir *datadir.Dir) (time.Duration, error) {
+// initialHeartbeatTimeout returns the heartbeat timeout to start raft with: the last one that this node used,
+// or else the configured one. Without either, it briefly measures the disk and the timers.
+func (r *Runtime) initialHeartbeatTimeout(dir *datadir.Dir) (time.Duration, error) {
 	kept, err := dir.Heartbeat()
 	if known := cmp.Or(kept, r.cfg.Heartbeat.Heartbeat); err != nil || known > 0 {
 		return known, err
 	}
-	writes, delays := make([]time.Duration, firstSamples), make([]time.Duration, firstSamples)
-	for i := range firstSamples {
+	writes, delays := make([]time.Duration, startupSamples), make([]time.Duration, startupSamples)
+	for i := range startupSamples {
 		began := time.Now()
 		if err := dir.Probe(); err != nil {
 			return 0, err
 		}
 		writes[i] = time.Since(began)
-		delays[i] = r.timerDelay(context.Background(), firstTimer)
+		delays[i] = r.timerDelay(context.Background(), startupTimerDuration)
 	}
 	slices.Sort(writes)
 	slices.Sort(delays)
-	m := tuning.Measurements{Write: writes[firstSamples/2], Lag: delays[firstSamples/2]} // medians, so that one outlier does not count
+	// Take the medians, so that one outlier does not count.
+	m := tuning.Measurements{Write: writes[startupSamples/2], Lag: delays[startupSamples/2]}
 	report := m.Report().AtLeast(placement.DefaultConfig().LeaseTTL)
 	r.log.Info("measured disk and timers", "write", m.Write, "timer_delay", m.Lag, "heartbeat", report.Heartbeat)
 	return report.Heartbeat, nil
 }
 
-// minHeartbeat returns the shortest heartbeat timeout that this node needs. Only the measurements of the last few
-// seconds can raise the timeout; older ones merely keep it from falling.
-func (r *Runtime) minHeartbeat() tuning.Report {
+// minHeartbeatTimeout returns the shortest heartbeat timeout that this node needs. Only the measurements of the
+// last few seconds can raise the timeout; older ones merely keep it from falling.
+func (r *Runtime) minHeartbeatTimeout() tuning.Report {
 	if r.cfg.Heartbeat.Heartbeat > 0 {
 		return r.cfg.Heartbeat
 	}
 	log, now := r.storage.Load().log, time.Now()
-	recent := tuning.Measurements{Write: log.SlowWrite(), Lag: r.lag.worst.Get(now)}
+	recent := tuning.Measurements{Write: log.SlowWrite(), Lag: r.timerLag.longWindow.Get(now)}
 	if r.cfg.CheckTime != nil { // an idle cluster writes no log
 		recent.Write = max(recent.Write, r.cfg.CheckTime())
 	}
 	keep, raise := recent.Report(), tuning.Measurements{Write: log.FreshWrite(), Lag: r.Lag()}.Report()
-	keep.Heartbeat = min(keep.Heartbeat, r.timeout())
+	keep.Heartbeat = min(keep.Heartbeat, r.effectiveTimeout())
 	if raise.Heartbeat > keep.Heartbeat {
 		keep = raise
 	}
 	return keep.AtLeast(r.View().Config.LeaseTTL)
 }
 
-// timeoutVotes returns the requests for a heartbeat timeout that must be satisfied: those of the fastest majority,
-// and those of voters that are configured with a fixed timeout.
-func (r *Runtime) timeoutVotes(answers map[string]rpc.HeartbeatAnswer, missing int) []tuning.Vote {
+// timeoutRequests returns the requests for a heartbeat timeout that must be satisfied: those of the fastest
+// majority, and those of voters that are configured with a fixed timeout.
+func (r *Runtime) timeoutRequests(answers map[string]rpc.HeartbeatAnswer, missing int) []tuning.Vote {
 	var all, fixed []tuning.Vote
 	for _, s := range r.Servers() {
 		if answer, ok := answers[s.Instance]; ok {
@@ -115,8 +117,9 @@ func (r *Runtime) timeoutVotes(answers map[string]rpc.HeartbeatAnswer, missing i
 	return append(fixed, tuning.Majority(all, len(answers)+missing)...)
 }
 
-// roundTripVotes returns the heartbeat timeouts that this leader needs for its round trips to the nearest majority.
-func (t *Term) roundTripVotes() []tuning.Vote {
+// roundTripTimeouts returns the heartbeat timeouts that this leader needs for its round trips to the nearest
+// majority.
+func (t *Term) roundTripTimeouts() []tuning.Vote {
 	r := t.runtime
 	if r.cfg.Heartbeat.Heartbeat > 0 {
 		return nil
@@ -124,7 +127,9 @@ func (t *Term) roundTripVotes() []tuning.Vote {
 	var trips []tuning.Vote
 	for _, s := range r.Servers() {
 		if s.Voter {
-			m := tuning.Measurements{Trip: r.server.Load().trans.trips.estimate(raft.ServerID(s.Instance)), Peer: string(s.Node)}
+			m := tuning.Measurements{
+				Trip: r.server.Load().trans.heartbeats.estimateRoundTrip(raft.ServerID(s.Instance)), Peer: string(s.Node),
+			}
 			trips = append(trips, tuning.Vote{Node: r.cfg.Node, Report: m.Report()})
 		}
 	}
@@ -159,27 +164,27 @@ func (r *Runtime) AnswerHeartbeat(ctx context.Context, _ transport.Identity, ask
 	_, receiving := r.Receiving()
 	s := r.server.Load()
 	return rpc.HeartbeatAnswer{
-		Report: r.minHeartbeat(), Running: r.Heartbeat(), Fixed: r.cfg.Heartbeat.Heartbeat > 0,
+		Report: r.minHeartbeatTimeout(), Running: r.Heartbeat(), Fixed: r.cfg.Heartbeat.Heartbeat > 0,
 		Leads: r.IsLeader(), Receiving: receiving,
 		Lost: string(s.disconnectedLeader()), LastIndex: s.raft.LastIndex(),
-		Silence: r.hearsNothing(s), Candidate: s.raft.State() == raft.Candidate,
+		Silence: r.isLeaderSilent(s), Candidate: s.raft.State() == raft.Candidate,
 		// Term is read after Candidate, so that a candidate in an early election always reports its new term.
 		Term: max(s.raft.CurrentTerm(), r.earlyElectionTerm.Load()),
 	}, nil
 }
 
-// RefuseVote keeps a leader from giving this node a vote, because the node is about to stop.
+// RefuseVote makes this node refuse a promotion to voter, because it is about to stop.
 func (r *Runtime) RefuseVote() { r.stopping.Store(true) }
 
 // askVoters asks all voters of the raft configuration concurrently and counts those that
 // do not answer.
 func (r *Runtime) askVoters(ctx context.Context) (answers map[string]rpc.HeartbeatAnswer, missing int) {
-	return r.askEach(ctx, r.votingServers(), func(int) {})
+	return r.askGivenVoters(ctx, r.votingServers(), func(int) {})
 }
 
-// askEach is like askVoters, but asks only the given voters. After each answer, it calls progress with the number
-// of answers so far.
-func (r *Runtime) askEach(
+// askGivenVoters is like askVoters, but asks only the given voters. After each answer, it calls progress with
+// the number of answers so far.
+func (r *Runtime) askGivenVoters(
 	ctx context.Context, voters []raft.Server, progress func(answered int),
 ) (answers map[string]rpc.HeartbeatAnswer, missing int) {
 	type reply struct {
@@ -187,11 +192,11 @@ func (r *Runtime) askEach(
 		answer   rpc.HeartbeatAnswer
 		err      error
 	}
-	asking, cancel := context.WithTimeout(ctx, askTimeout)
+	asking, cancel := context.WithTimeout(ctx, askVoterTimeout)
 	defer cancel()
 	replies := make(chan reply)
 	for _, s := range voters {
-		go func() { // ends within askTimeout; the loop below receives every reply
+		go func() { // ends within askVoterTimeout; the loop below receives every reply
 			a, err := r.askVoter(asking, s, rpc.HeartbeatRequest{})
 			replies <- reply{string(s.ID), a, err}
 		}()

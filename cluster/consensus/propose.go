@@ -34,10 +34,10 @@ type proposal struct {
 	ops   []fsm.Encoded
 	bytes int
 	fence Fence
-	done  chan outcome // size 1: receives the outcome
+	done  chan proposalOutcome // size 1: receives the outcome
 }
 
-type outcome struct {
+type proposalOutcome struct {
 	results []fsm.Result
 	err     error
 }
@@ -45,39 +45,39 @@ type outcome struct {
 // proposer combines the operations of concurrent callers into log entries during one
 // term. One entry is in flight at a time; the operations that arrive meanwhile share the next.
 type proposer struct {
-	apply       func(data []byte, timeout time.Duration) raft.ApplyFuture
-	clusterTime func() placement.Time
-	wall        func() time.Time
-	level       func() int
-	notLeader   func() error // returned to callers once the term has ended
-	countEntry  func(ops int)
-	onCommit    func() // called after an entry has been applied here
-	queue       chan *proposal
-	pauses      chan chan struct{} // requests to pause; run waits until the received channel is closed
-	closed      chan struct{}      // closed when the queue is no longer read
+	apply          func(data []byte, timeout time.Duration) raft.ApplyFuture
+	clusterTime    func() placement.Time
+	wallClock      func() time.Time
+	featureLevel   func() int
+	notLeaderError func() error // returned to callers once the term has ended
+	countEntry     func(ops int)
+	onCommit       func() // called after an entry has been applied here
+	queue          chan *proposal
+	pauseRequests  chan chan struct{} // requests to pause; run waits until the received channel is closed
+	closed         chan struct{}      // closed when the queue is no longer read
 }
 
 func newProposer(r *Runtime, apply func([]byte, time.Duration) raft.ApplyFuture, stamp func() placement.Time) *proposer {
 	return &proposer{
-		apply:       apply,
-		clusterTime: stamp,
-		wall:        r.cfg.Wall,
-		level:       func() int { return r.View().FeatureLevel },
-		notLeader:   r.NotLeader,
+		apply:          apply,
+		clusterTime:    stamp,
+		wallClock:      r.cfg.Wall,
+		featureLevel:   func() int { return r.View().FeatureLevel },
+		notLeaderError: r.NotLeader,
 		countEntry: func(ops int) {
 			r.cfg.Metrics.Entries.Add(1)
 			r.cfg.Metrics.Operations.Add(float64(ops))
 		},
-		onCommit: func() {},
-		queue:    make(chan *proposal, proposalsMax),
-		pauses:   make(chan chan struct{}),
-		closed:   make(chan struct{}),
+		onCommit:      func() {},
+		queue:         make(chan *proposal, proposalsMax),
+		pauseRequests: make(chan chan struct{}),
+		closed:        make(chan struct{}),
 	}
 }
 
 // propose queues operations for the log, and waits for their results. See [Term.Propose] for the errors.
 func (p *proposer) propose(ctx context.Context, f Fence, ops ...fsm.Op) ([]fsm.Result, error) {
-	request := &proposal{ops: make([]fsm.Encoded, len(ops)), fence: f, done: make(chan outcome, 1)}
+	request := &proposal{ops: make([]fsm.Encoded, len(ops)), fence: f, done: make(chan proposalOutcome, 1)}
 	for i := range ops {
 		var err error
 		if request.ops[i], err = ops[i].Encode(); err != nil {
@@ -93,7 +93,7 @@ func (p *proposer) propose(ctx context.Context, f Fence, ops ...fsm.Op) ([]fsm.R
 	select {
 	case p.queue <- request:
 	case <-p.closed:
-		return nil, p.notLeader()
+		return nil, p.notLeaderError()
 	case <-ctx.Done():
 		return nil, fmt.Errorf("not proposed: %w", ctx.Err())
 	}
@@ -114,7 +114,7 @@ func (p *proposer) finalOutcome(request *proposal) ([]fsm.Result, error) {
 	case o := <-request.done:
 		return o.results, o.err
 	default:
-		return nil, p.notLeader()
+		return nil, p.notLeaderError()
 	}
 }
 
@@ -122,10 +122,10 @@ func (p *proposer) finalOutcome(request *proposal) ([]fsm.Result, error) {
 func (p *proposer) pause(ctx context.Context) (resume func(), err error) {
 	resumed := make(chan struct{})
 	select {
-	case p.pauses <- resumed:
+	case p.pauseRequests <- resumed:
 		return func() { close(resumed) }, nil
 	case <-p.closed:
-		return nil, p.notLeader()
+		return nil, p.notLeaderError()
 	case <-ctx.Done():
 		return nil, fmt.Errorf("waiting for other writes: %w", ctx.Err())
 	}
@@ -143,7 +143,7 @@ func (p *proposer) run(ctx context.Context) {
 		var first *proposal
 		select {
 		case first = <-queue:
-		case resumed := <-p.pauses:
+		case resumed := <-p.pauseRequests:
 			select {
 			case <-resumed:
 			case <-ctx.Done():
@@ -152,20 +152,20 @@ func (p *proposer) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		batch, rest := p.gather(first)
+		batch, rest := p.collectBatch(first)
 		if rest != nil {
 			carryOver <- rest
 		}
 		if future, ops := p.send(batch); future != nil {
-			p.finish(batch, future, ops)
+			p.answerBatch(batch, future, ops)
 		}
 	}
 }
 
-// gather returns a batch of the first proposal and the queued ones that can share its entry. A fenced proposal
-// always gets an entry of its own. If gather dequeues a proposal that cannot join the batch, it returns it as
-// rest.
-func (p *proposer) gather(first *proposal) (batch []*proposal, rest *proposal) {
+// collectBatch returns a batch of the first proposal and the queued ones that can share its entry. A fenced
+// proposal always gets an entry of its own. The second result is a proposal that was dequeued but could not
+// join the batch, or nil.
+func (p *proposer) collectBatch(first *proposal) (batch []*proposal, rest *proposal) {
 	batch = []*proposal{first}
 	ops, bytes := len(first.ops), first.bytes
 	if first.fence != (Fence{}) {
@@ -189,7 +189,7 @@ func (p *proposer) gather(first *proposal) (batch []*proposal, rest *proposal) {
 // sends the error to the batch's callers and returns a nil future.
 func (p *proposer) send(batch []*proposal) (future raft.ApplyFuture, ops int) {
 	entry := fsm.Batch{
-		Level: p.level(), Now: p.clusterTime(), Wall: p.wall(),
+		Level: p.featureLevel(), Now: p.clusterTime(), Wall: p.wallClock(),
 		Term: batch[0].fence.Term, ConfigAt: batch[0].fence.ConfigAt,
 	}
 	var all []fsm.Encoded
@@ -199,7 +199,7 @@ func (p *proposer) send(batch []*proposal) (future raft.ApplyFuture, ops int) {
 	data, err := fsm.EncodeEntry(entry, all)
 	if err != nil {
 		for _, request := range batch {
-			request.done <- outcome{err: &rpc.RefusedError{Code: placement.Invalid, Detail: err.Error()}}
+			request.done <- proposalOutcome{err: &rpc.RefusedError{Code: placement.Invalid, Detail: err.Error()}}
 		}
 		return nil, 0
 	}
@@ -207,14 +207,14 @@ func (p *proposer) send(batch []*proposal) (future raft.ApplyFuture, ops int) {
 	return p.apply(data, enqueueTimeout), len(all)
 }
 
-// finish waits until an entry is applied or has failed and answers its callers.
-func (p *proposer) finish(batch []*proposal, future raft.ApplyFuture, ops int) {
-	results, err := p.wait(future, ops)
+// answerBatch waits until an entry is applied or has failed and answers its callers.
+func (p *proposer) answerBatch(batch []*proposal, future raft.ApplyFuture, ops int) {
+	results, err := p.awaitResults(future, ops)
 	if err == nil {
 		p.onCommit()
 	}
 	for _, request := range batch {
-		o := outcome{err: err}
+		o := proposalOutcome{err: err}
 		if err == nil {
 			o.results, results = results[:len(request.ops):len(request.ops)], results[len(request.ops):]
 		}
@@ -222,14 +222,14 @@ func (p *proposer) finish(batch []*proposal, future raft.ApplyFuture, ops int) {
 	}
 }
 
-// wait returns the results of an entry. It translates raft's errors into ones that say whether the entry may have
-// been applied.
-func (p *proposer) wait(future raft.ApplyFuture, ops int) ([]fsm.Result, error) {
+// awaitResults returns the results of an entry. It translates raft's errors into ones that say whether the
+// entry may have been applied.
+func (p *proposer) awaitResults(future raft.ApplyFuture, ops int) ([]fsm.Result, error) {
 	err := future.Error()
 	switch {
 	case err == nil:
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress), errors.Is(err, raft.ErrEnqueueTimeout):
-		return nil, p.notLeader()
+		return nil, p.notLeaderError()
 	case errors.Is(err, raft.ErrAbortedByRestore):
 		return nil, ErrAborted
 	default:

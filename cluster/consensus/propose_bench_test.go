@@ -30,10 +30,10 @@ func BenchmarkPropose(b *testing.B) {
 	p := &proposer{
 		onCommit:    func() {},
 		apply:       func([]byte, time.Duration) raft.ApplyFuture { return instantFuture{results: make([]fsm.Result, ops)} },
-		clusterTime: func() placement.Time { return 1 }, level: func() int { return 1 },
-		notLeader:  func() error { return ErrStopped },
-		wall:       time.Now,
-		countEntry: func(n int) { ops = n }, queue: make(chan *proposal, proposalsMax), closed: make(chan struct{}),
+		clusterTime: func() placement.Time { return 1 }, featureLevel: func() int { return 1 },
+		notLeaderError: func() error { return ErrStopped },
+		wallClock:      time.Now,
+		countEntry:     func(n int) { ops = n }, queue: make(chan *proposal, proposalsMax), closed: make(chan struct{}),
 	}
 	ctx, cancel := context.WithCancel(b.Context())
 	var all, running sync.WaitGroup

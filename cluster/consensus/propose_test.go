@@ -67,8 +67,9 @@ func proposing(t *testing.T, scenario func(*proposer, *slowLog, context.CancelFu
 		log := &slowLog{machine: fsm.New()}
 		p := &proposer{
 			onCommit: func() {},
-			apply:    log.apply, clusterTime: func() placement.Time { return 1 }, wall: time.Now, level: func() int { return 1 },
-			notLeader: func() error { return &rpc.NotLeaderError{} }, countEntry: func(int) {},
+			apply:    log.apply, clusterTime: func() placement.Time { return 1 }, wallClock: time.Now,
+			featureLevel:   func() int { return 1 },
+			notLeaderError: func() error { return &rpc.NotLeaderError{} }, countEntry: func(int) {},
 			queue: make(chan *proposal, proposalsMax), closed: make(chan struct{}),
 		}
 		ctx, cancel := context.WithCancel(t.Context())

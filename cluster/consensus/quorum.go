@@ -18,87 +18,89 @@ import (
 // of reading a clock, so that a pause of its own process does not count.
 const (
 	pollsPerTimeout = 4 // polls in one heartbeat timeout
-	// handOverPolls is how long a stuck leader waits before handing over to a voter that may reach a majority. The
-	// successor must lead before the owners' leases expire, which last at least six heartbeat timeouts.
-	handOverPolls = 2 * pollsPerTimeout
-	// Without such a successor, a stuck leader steps down only after both stepDownPolls and stepDownMin, because an
-	// election would only prolong a short stall.
-	stepDownPolls = 5 * pollsPerTimeout
-	stepDownMin   = 3 * time.Second
+	// pollsBeforeHandOver is how long a stuck leader waits before handing over to a voter that may reach a
+	// majority. The successor must lead before the owners' leases expire, which last at least six heartbeat
+	// timeouts.
+	pollsBeforeHandOver = 2 * pollsPerTimeout
+	// Without such a successor, a stuck leader steps down only after both pollsBeforeStepDown and stepDownMinWait,
+	// because an election would only prolong a short stall.
+	pollsBeforeStepDown = 5 * pollsPerTimeout
+	stepDownMinWait     = 3 * time.Second
 )
 
-// errYielded fails the requests of a leader that has given up its term.
-var errYielded = errors.New("this leader has yielded, because it cannot write with a majority")
+// errSteppedDown fails the requests of a leader that has given up its term.
+var errSteppedDown = errors.New("this leader has yielded, because it cannot write with a majority")
 
-// quorumWatch ends the term of a leader if some voters are silent, and those that answer and can write
-// are no majority (docs/internals/rules.md#s17). raft counts each answer to a heartbeat, also that of a
-// voter whose disk hangs. So it would lead on, and its followers would refuse to vote for anyone else.
+// quorumMonitor makes a leader step down when silent voters and hanging disks together leave it without a
+// majority that can write (docs/internals/rules.md#s17). raft does not notice that, because it counts every
+// answer to a heartbeat. The leader would stay in office, and its followers would refuse to vote for anyone
+// else.
 //
 // Suppose that leader n1 cannot reach n2, and the disk of n3 hangs. n3 still answers heartbeats, so raft keeps n1
 // as the leader, although nothing can be committed.
-type quorumWatch struct {
+type quorumMonitor struct {
 	term   *Term
 	server *server
 	caller *transport.Caller
 	checks sync.WaitGroup
 }
 
-// watchQuorum runs a [quorumWatch] until ctx ends or this node has given up leadership. It does not wait for the
-// term's barrier, which a stuck leader could not commit.
+// watchQuorum runs a [quorumMonitor] until ctx ends or this node has given up leadership. It does not wait for
+// the term's barrier, which a stuck leader could not commit.
 func (r *Runtime) watchQuorum(ctx context.Context, s *server) {
 	term := &Term{Number: s.raft.CurrentTerm(), Elected: time.Now(), runtime: r, raft: s.raft, ended: ctx.Done()}
-	w := &quorumWatch{term: term, server: s, caller: transport.NewCaller(r.cfg.Port)}
+	w := &quorumMonitor{term: term, server: s, caller: transport.NewCaller(r.cfg.Port)}
 	defer w.checks.Wait()
 	for ctx.Err() == nil && !term.Deposed() {
 		longest := w.longestSilence()
-		if longest < r.timeout() {
-			wait.Sleep(ctx, r.timeout()-longest)
+		if longest < r.effectiveTimeout() {
+			wait.Sleep(ctx, r.effectiveTimeout()-longest)
 			continue
 		}
 		round, cancel := context.WithCancel(ctx)
-		writable, stuck := w.check(round)
+		writable, stuck := w.checkWritableMajority(round)
 		if stuck {
 			cancel()
-			w.yield(ctx, writable)
+			w.stepDown(ctx, writable)
 			return
 		}
-		wait.Sleep(ctx, r.timeout())
+		wait.Sleep(ctx, r.effectiveTimeout())
 		cancel() // only after the sleep, because canceling a running call closes its stream
 	}
 }
 
-// silence returns for how long a voter has not answered a heartbeat of this term.
-func (w *quorumWatch) silence(voter raft.Server) time.Duration {
+// silentFor returns for how long a voter has not answered a heartbeat of this term.
+func (w *quorumMonitor) silentFor(voter raft.Server) time.Duration {
 	if w.isSelf(voter) {
 		return 0
 	}
-	return min(time.Since(w.term.Elected), time.Since(w.server.trans.trips.lastAnswer(voter.ID)))
+	return min(time.Since(w.term.Elected), time.Since(w.server.trans.heartbeats.lastAnswer(voter.ID)))
 }
 
-func (w *quorumWatch) longestSilence() time.Duration {
+func (w *quorumMonitor) longestSilence() time.Duration {
 	var longest time.Duration
 	for _, voter := range w.term.otherVoters() {
-		longest = max(longest, w.silence(voter))
+		longest = max(longest, w.silentFor(voter))
 	}
 	return longest
 }
 
-func (w *quorumWatch) isSilent(voter raft.Server) bool {
-	return w.silence(voter) >= w.term.runtime.timeout()
+func (w *quorumMonitor) isSilent(voter raft.Server) bool {
+	return w.silentFor(voter) >= w.term.runtime.effectiveTimeout()
 }
 
-func (w *quorumWatch) isSelf(voter raft.Server) bool {
+func (w *quorumMonitor) isSelf(voter raft.Server) bool {
 	return string(voter.ID) == w.term.runtime.Instance()
 }
 
-// check asks the voters to write to their disks. It returns as soon as a majority has done so, an entry is
-// committed, or no voter is silent. If none of that happens in time, it reports that the leader is stuck, and
-// returns the voters that have written.
-func (w *quorumWatch) check(ctx context.Context) (writable []raft.Server, stuck bool) {
+// checkWritableMajority asks the voters to write to their disks. It returns as soon as a majority has done so,
+// an entry is committed, or no voter is silent. If none of that happens in time, it reports that the leader is
+// stuck, and returns the voters that have written.
+func (w *quorumMonitor) checkWritableMajority(ctx context.Context) (writable []raft.Server, stuck bool) {
 	r := w.term.runtime
 	voters := r.votingServers()
 	committed := w.term.CommitIndex()
-	pollInterval := r.timeout() / pollsPerTimeout
+	pollInterval := r.effectiveTimeout() / pollsPerTimeout
 	wrote := make(chan raft.Server, len(voters))
 	for _, voter := range voters {
 		w.checks.Go(func() {
@@ -112,7 +114,7 @@ func (w *quorumWatch) check(ctx context.Context) (writable []raft.Server, stuck 
 	}
 	ticker := time.NewTicker(pollInterval)
 	defer ticker.Stop()
-	patience := max(stepDownPolls, int(stepDownMin/pollInterval))
+	patience := max(pollsBeforeStepDown, int(stepDownMinWait/pollInterval))
 	for polls := 0; len(writable) <= len(voters)/2; {
 		select {
 		case voter := <-wrote:
@@ -126,7 +128,7 @@ func (w *quorumWatch) check(ctx context.Context) (writable []raft.Server, stuck 
 		if w.term.CommitIndex() > committed || !slices.ContainsFunc(voters, w.isSilent) {
 			return nil, false
 		}
-		if polls >= patience || polls >= handOverPolls && w.hasSuccessor(voters, writable) {
+		if polls >= patience || polls >= pollsBeforeHandOver && w.hasSuccessor(voters, writable) {
 			return writable, true
 		}
 	}
@@ -134,7 +136,7 @@ func (w *quorumWatch) check(ctx context.Context) (writable []raft.Server, stuck 
 }
 
 // canWrite reports whether a voter can write to its data directory, and its log has not hung for pollInterval.
-func (w *quorumWatch) canWrite(ctx context.Context, voter raft.Server, pollInterval time.Duration) bool {
+func (w *quorumMonitor) canWrite(ctx context.Context, voter raft.Server, pollInterval time.Duration) bool {
 	r := w.term.runtime
 	asked := rpc.TermRequest{Instance: string(voter.ID), Write: true}
 	var answer rpc.TermAnswer
@@ -149,7 +151,7 @@ func (w *quorumWatch) canWrite(ctx context.Context, voter raft.Server, pollInter
 
 // hasSuccessor reports whether a follower that can write might win an election. Its possible votes are those of
 // the voters that can write, and of the voters that this leader cannot reach but gossip lists as alive.
-func (w *quorumWatch) hasSuccessor(voters, writable []raft.Server) bool {
+func (w *quorumMonitor) hasSuccessor(voters, writable []raft.Server) bool {
 	alive := w.term.runtime.cfg.Gossip()
 	votes := 0
 	for _, voter := range voters {
@@ -157,17 +159,17 @@ func (w *quorumWatch) hasSuccessor(voters, writable []raft.Server) bool {
 			votes++
 		}
 	}
-	return votes > len(voters)/2 && len(w.followers(writable)) > 0
+	return votes > len(voters)/2 && len(w.reachableFollowers(writable)) > 0
 }
 
-// followers returns the given voters without this node and the silent ones.
-func (w *quorumWatch) followers(voters []raft.Server) []raft.Server {
+// reachableFollowers returns the given voters without this node and the silent ones.
+func (w *quorumMonitor) reachableFollowers(voters []raft.Server) []raft.Server {
 	return slices.DeleteFunc(slices.Clone(voters), func(s raft.Server) bool { return w.isSelf(s) || w.isSilent(s) })
 }
 
-// yield hands leadership to a follower that can write, and then stops sending requests in this term. raft has no
+// stepDown hands leadership to a follower that can write, and then stops sending requests in this term. raft has no
 // call for stepping down, but a leader that sends nothing steps down when its lease ends.
-func (w *quorumWatch) yield(ctx context.Context, writable []raft.Server) {
+func (w *quorumMonitor) stepDown(ctx context.Context, writable []raft.Server) {
 	r := w.term.runtime
 	if w.term.Deposed() {
 		return
@@ -184,10 +186,10 @@ func (w *quorumWatch) yield(ctx context.Context, writable []raft.Server) {
 	}
 	r.log.Warn("the voters that answer and can write are no majority: giving up the lead",
 		"silent", silent, "cannot_write", unable)
-	if followers := w.followers(writable); len(followers) > 0 {
+	if followers := w.reachableFollowers(writable); len(followers) > 0 {
 		// The successor must have the whole log, so that this node votes for it too. An error needs no handling, because
 		// the term ends either way.
-		_ = w.term.handOver(ctx, r.successors(followers), w.server.raft.LastIndex())
+		_ = w.term.handOver(ctx, r.preferredSuccessors(followers), w.server.raft.LastIndex())
 	}
-	w.server.trans.yieldedTerm.Store(w.term.Number)
+	w.server.trans.steppedDownTerm.Store(w.term.Number)
 }

@@ -58,7 +58,7 @@ func (r *Runtime) Read(ctx context.Context, c Consistency) (*fsm.View, error) {
 func (r *Runtime) awaitApplied(ctx context.Context, index uint64) (*fsm.View, error) {
 	for {
 		view := r.View()
-		last, err := r.lastOperation(view.Index, index)
+		last, err := r.lastCommandIndex(view.Index, index)
 		if err != nil {
 			return nil, err
 		}
@@ -80,8 +80,8 @@ func (r *Runtime) LearnCommitted(index uint64) {
 	}
 }
 
-// Committed returns the highest index that this node knows to be committed. raft's own commit index
-// ends where the local log does. It must not be called before Open.
+// Committed returns the highest index that this node knows to be committed. Unlike raft's own commit index, it
+// can be beyond the end of the local log. Committed must not be called before Open.
 func (r *Runtime) Committed() uint64 { return max(r.leaderCommit.Load(), r.Raft().CommitIndex()) }
 
 // HasApplied reports whether the local state includes every operation up to a committed index. It
@@ -91,14 +91,14 @@ func (r *Runtime) HasApplied(index uint64) bool {
 	if applied < index && r.Raft().AppliedIndex() < index {
 		return false
 	}
-	last, err := r.lastOperation(applied, index)
+	last, err := r.lastCommandIndex(applied, index)
 	return err == nil && last == applied
 }
 
-// lastOperation returns the last index in (applied, index] that holds an operation,
-// because raft's own entries never reach the state. It returns applied if no such entry exists,
-// or if a snapshot has replaced the entries.
-func (r *Runtime) lastOperation(applied, index uint64) (uint64, error) {
+// lastCommandIndex returns the index of the last command entry in the range (applied, index]. Only command
+// entries advance the state's index, so a reader must not wait for any other kind. If the range has no command,
+// or was compacted, the result is the applied index.
+func (r *Runtime) lastCommandIndex(applied, index uint64) (uint64, error) {
 	store := r.storage.Load().log
 	for ; index > applied; index-- {
 		var entry raft.Log

@@ -54,11 +54,11 @@ type RestoreOptions struct {
 	Actor, Reason string // for the audit log; Actor defaults to By
 }
 
-// restoreRequest is a request to the goroutine of Run.
+// restoreRequest asks the goroutine of Run to restore a snapshot.
 type restoreRequest struct {
-	saved  io.ReadSeeker
-	opts   RestoreOptions
-	result chan error // size 1
+	snapshot io.ReadSeeker
+	opts     RestoreOptions
+	result   chan error // size 1
 }
 
 // Restore replaces the state of the cluster with a saved snapshot, under a new lineage
@@ -71,33 +71,33 @@ func (r *Runtime) Restore(ctx context.Context, saved io.Reader, opts RestoreOpti
 		return r.NotLeader()
 	}
 	select {
-	case r.restoring <- struct{}{}:
-		defer func() { <-r.restoring }()
+	case r.restoreLock <- struct{}{}:
+		defer func() { <-r.restoreLock }()
 	default:
 		return &rpc.RefusedError{Code: placement.Overloaded, Detail: "another snapshot is being restored; retry later"}
 	}
-	file, err := r.restoreFile()
+	file, err := r.createRestoreFile()
 	if err != nil {
 		return err
 	}
 	defer os.Remove(file.Name())
 	defer file.Close()
-	if err := r.checkSaved(file, saved, opts); err != nil {
+	if err := r.copyAndCheckSnapshot(file, saved, opts); err != nil {
 		return err
 	}
 	request := restoreRequest{file, opts, make(chan error, 1)}
 	select {
-	case r.restores <- request:
+	case r.restoreRequests <- request:
 		return <-request.result
 	case <-ctx.Done():
 		return fmt.Errorf("restore: %w", ctx.Err())
-	case <-r.ended:
+	case <-r.runDone:
 		return ErrStopped
 	}
 }
 
-// restoreFile creates a temporary file next to raft's own.
-func (r *Runtime) restoreFile() (*os.File, error) {
+// createRestoreFile creates a temporary file next to raft's own.
+func (r *Runtime) createRestoreFile() (*os.File, error) {
 	file, err := os.CreateTemp(r.storage.Load().path, restorePrefix+"*"+restoreSuffix)
 	if err != nil {
 		return nil, fmt.Errorf("restore: %w", err)
@@ -105,9 +105,9 @@ func (r *Runtime) restoreFile() (*os.File, error) {
 	return file, nil
 }
 
-// checkSaved copies a snapshot to the file and validates it there. Copying may be slow,
-// so it happens before the term ends, and only a valid snapshot ends the term.
-func (r *Runtime) checkSaved(file *os.File, saved io.Reader, opts RestoreOptions) error {
+// copyAndCheckSnapshot copies a snapshot to the file and validates it there. Copying may be slow, so it happens
+// before the term ends, and only a valid snapshot ends the term.
+func (r *Runtime) copyAndCheckSnapshot(file *os.File, saved io.Reader, opts RestoreOptions) error {
 	invalid := func(format string, args ...any) error {
 		return &rpc.RefusedError{Code: placement.Invalid, Detail: fmt.Sprintf(format, args...)}
 	}
@@ -142,10 +142,9 @@ func (r *Runtime) checkSaved(file *os.File, saved io.Reader, opts RestoreOptions
 // logProbeEvery is the interval between writes to the log's disk during a restore.
 const logProbeEvery = time.Second
 
-// probeLog writes to the log's disk periodically until stop is called. Nothing else
-// writes to the log during a restore, so without it a hanging disk would not end this
-// leader.
-func (r *Runtime) probeLog(ctx context.Context) (stop func()) {
+// startLogDiskChecks writes to the log's disk periodically until stop is called. Nothing else writes to the log
+// during a restore, so without it a hanging disk would not end this leader.
+func (r *Runtime) startLogDiskChecks(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	store := r.storage.Load().log
 	var probe sync.WaitGroup
@@ -165,13 +164,13 @@ func (r *Runtime) restore(current *raft.Raft, request restoreRequest) error {
 	if current.State() != raft.Leader {
 		return r.NotLeader()
 	}
-	file, err := r.restoreFile()
+	file, err := r.createRestoreFile()
 	if err != nil {
 		return err
 	}
 	defer os.Remove(file.Name())
 	defer file.Close()
-	if _, err := request.saved.Seek(0, io.SeekStart); err != nil {
+	if _, err := request.snapshot.Seek(0, io.SeekStart); err != nil {
 		return fmt.Errorf("restore: %w", err)
 	}
 	lineage := uuid.NewString()
@@ -179,7 +178,7 @@ func (r *Runtime) restore(current *raft.Raft, request restoreRequest) error {
 		Act: "restore-snapshot", Actor: cmp.Or(request.opts.Actor, request.opts.By), Reason: request.opts.Reason,
 		Wall: time.Now(),
 	}
-	if err := fsm.RewriteAs(request.saved, r.View(), lineage, act, file); err != nil {
+	if err := fsm.RewriteAs(request.snapshot, r.View(), lineage, act, file); err != nil {
 		return &rpc.RefusedError{Code: placement.Invalid, Detail: err.Error()}
 	}
 	size, err := file.Seek(0, io.SeekCurrent)

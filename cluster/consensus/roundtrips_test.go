@@ -13,17 +13,17 @@ import (
 func TestHeartbeatsAreDueTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const interval = 150 * time.Millisecond
-		var trips roundTrips
+		var trips heartbeatTracker
 		trips.reset()
 		servers := []raft.ServerID{"a", "b", "c"}
 		for _, id := range servers {
-			if pause := trips.pause(id, interval); pause != 0 {
+			if pause := trips.scheduleNext(id, interval); pause != 0 {
 				t.Errorf("the first heartbeat to %s waits for %v", id, pause)
 			}
 			time.Sleep(40 * time.Millisecond)
 		}
 		for _, id := range servers {
-			if pause := trips.pause(id, interval); pause != 30*time.Millisecond {
+			if pause := trips.scheduleNext(id, interval); pause != 30*time.Millisecond {
 				t.Errorf("the second heartbeat to %s waits for %v, want 30ms", id, pause)
 			}
 		}

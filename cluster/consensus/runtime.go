@@ -61,7 +61,7 @@ type Config struct {
 // Snapshots controls when raft writes a snapshot of the state. Zero fields have raft's
 // defaults.
 type Snapshots struct {
-	Entries  uint64        // applied since the last snapshot before the next is written; default 8192
+	Entries  uint64        // number of new entries that triggers a snapshot; default 8192
 	Every    time.Duration // interval between checks; default 2 min
 	Trailing uint64        // entries kept behind a snapshot for slow followers; default 10240
 	// LogBytes is the size of the log at which a snapshot is written, however few entries it has. Up to a third of
@@ -69,7 +69,7 @@ type Snapshots struct {
 	LogBytes int64
 }
 
-func (s Snapshots) set(c *raft.Config) {
+func (s Snapshots) applyTo(c *raft.Config) {
 	c.SnapshotThreshold = cmp.Or(s.Entries, c.SnapshotThreshold)
 	c.SnapshotInterval = cmp.Or(s.Every, c.SnapshotInterval)
 	c.TrailingLogs = cmp.Or(s.Trailing, c.TrailingLogs)
@@ -82,36 +82,36 @@ type Runtime struct {
 	machine *machine
 	caller  atomic.Pointer[transport.Caller] // for the calls of askVoter
 
-	storage      atomic.Pointer[storage] // nil before Open
-	server       atomic.Pointer[server]  // nil before Open; replaced only by the goroutine of Run
-	admitted     admission               // decides which incoming raft streams are accepted
-	book         atomic.Pointer[addressBook]
-	bookMu       sync.Mutex // held while the book is checked or built
-	locator      *locator
-	leaderCommit atomic.Uint64 // the highest commit index received from a leader
+	storage         atomic.Pointer[storage] // nil before Open
+	server          atomic.Pointer[server]  // nil before Open; replaced only by the goroutine of Run
+	streamAdmission streamAdmission         // decides which incoming raft streams are accepted
+	addressCache    atomic.Pointer[addressBook]
+	addressCacheMu  sync.Mutex // held while the book is checked or built
+	locator         *locator
+	leaderCommit    atomic.Uint64 // the highest commit index received from a leader
 
-	snapshotBytes  atomic.Int64  // size of the newest snapshot, when it was last measured
-	snapshotFailed chan struct{} // size 1: raft could not find or open its snapshot
-	noSnapshot     atomic.Bool   // this leader's snapshot is unreadable, and not replaced yet
+	snapshotBytes      atomic.Int64  // size of the newest snapshot, when it was last measured
+	snapshotFailed     chan struct{} // size 1: signaled when raft cannot find or open its snapshot
+	snapshotUnreadable atomic.Bool   // this leader's snapshot is unreadable, and not replaced yet
 
-	term              atomic.Pointer[Term]     // nil unless this node leads and serves
-	lostLead          atomic.Pointer[lostLead] // the last term that this node has led; nil = none
-	leaderNotifier    wait.Notifier            // the leader or the term may have changed
-	leaderMissing     wait.Notifier            // a peer's last raft stream has ended, or the leader is overdue
-	earlyElectionTerm atomic.Uint64            // the last term for which this node has started an early election
-	stopping          atomic.Bool              // see RefuseVote
+	term              atomic.Pointer[Term]           // nil unless this node leads and serves
+	lostLeadership    atomic.Pointer[lostLeadership] // the last term that this node has led; nil = none
+	leaderNotifier    wait.Notifier                  // notified when the leader or the term may have changed
+	leaderMissing     wait.Notifier                  // notified when a peer disconnects, or the leader is overdue
+	earlyElectionTerm atomic.Uint64                  // the last term for which this node has started an early election
+	stopping          atomic.Bool                    // this node is about to stop, and refuses a promotion
 
 	voterNames atomic.Pointer[map[string]placement.NodeID] // by instance; see findVoterNames
 
-	diverged chan error // size 1: receives the fatal error from hasDiverged
+	divergenceErr chan error // size 1: receives the fatal error from hasDiverged
 
-	restores         chan restoreRequest  // for the goroutine of Run
-	heartbeatChanges chan heartbeatChange // for the goroutine of Run
-	ended            chan struct{}        // closed when Run accepts no more requests
-	restoring        chan struct{}        // size 1: held during a restore
-	lag              lag
-	pauseDetector    pauseDetector
-	patience         atomic.Int64 // nanoseconds; see tuning.Patience
+	restoreRequests      chan restoreRequest  // for the goroutine of Run
+	heartbeatChanges     chan heartbeatChange // for the goroutine of Run
+	runDone              chan struct{}        // closed when Run accepts no more requests
+	restoreLock          chan struct{}        // size 1: held during a restore
+	timerLag             timerLag
+	pauseDetector        pauseDetector
+	timeoutLoweringDelay atomic.Int64 // nanoseconds; see tuning.Patience
 }
 
 // storage is raft's storage on disk.
@@ -125,14 +125,14 @@ type storage struct {
 // New returns a runtime with an empty state. It opens and starts nothing.
 func New(cfg Config) *Runtime {
 	m := newMachine(cfg.Metrics.ApplySeconds, cfg.OnApply)
-	m.sync = cfg.SyncEntries
+	m.syncEntries = cfg.SyncEntries
 	m.fsm.Follow(cfg.OnEntry)
 	r := &Runtime{
 		cfg: cfg, log: cfg.Logger, machine: m, locator: newLocator(),
-		admitted: newAdmission(), diverged: make(chan error, 1), snapshotFailed: make(chan struct{}, 1),
-		restores: make(chan restoreRequest), heartbeatChanges: make(chan heartbeatChange),
-		ended: make(chan struct{}), restoring: make(chan struct{}, 1),
-		lag: lag{tuning.RecentMax{Window: tuning.Brief}, tuning.RecentMax{Window: tuning.Fresh}},
+		streamAdmission: newStreamAdmission(), divergenceErr: make(chan error, 1), snapshotFailed: make(chan struct{}, 1),
+		restoreRequests: make(chan restoreRequest), heartbeatChanges: make(chan heartbeatChange),
+		runDone: make(chan struct{}), restoreLock: make(chan struct{}, 1),
+		timerLag: timerLag{tuning.RecentMax{Window: tuning.Brief}, tuning.RecentMax{Window: tuning.Fresh}},
 	}
 	r.caller.Store(transport.NewCaller(cfg.Port))
 	return r
@@ -146,7 +146,7 @@ func (r *Runtime) Open(dir *datadir.Dir) error {
 		return err
 	}
 	r.storage.Store(s)
-	heartbeat, err := r.firstHeartbeat(dir)
+	heartbeat, err := r.initialHeartbeatTimeout(dir)
 	if err == nil {
 		err = r.startServer(s, heartbeat)
 	}
@@ -175,7 +175,7 @@ func (r *Runtime) openStorage(dir *datadir.Dir) (_ *storage, err error) {
 			r.closeLog(s)
 		}
 	}()
-	if err := checkMember(s); err != nil {
+	if err := checkLogHasClusterID(s); err != nil {
 		return nil, err
 	}
 	if err := removeRestoreFiles(s.path); err != nil {
@@ -195,9 +195,9 @@ func (r *Runtime) openStorage(dir *datadir.Dir) (_ *storage, err error) {
 	return s, nil
 }
 
-// checkMember refuses a data directory that has a raft log but no cluster id. That is valid only on a bootstrap
-// server that has agreed to form a cluster, and has not learned the id yet.
-func checkMember(s *storage) error {
+// checkLogHasClusterID refuses a data directory that has a raft log but no cluster id. That is valid only on a
+// bootstrap server that has agreed to form a cluster, and has not learned the id yet.
+func checkLogHasClusterID(s *storage) error {
 	last, err := s.log.LastIndex()
 	if err != nil || last == 0 || !s.dir.Fresh() {
 		return err
@@ -230,7 +230,7 @@ func (r *Runtime) Watch(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
 		return nil
-	case err := <-r.diverged:
+	case err := <-r.divergenceErr:
 		return err
 	case <-store.Failed():
 		return store.Err()
@@ -260,16 +260,16 @@ func (r *Runtime) Instance() string {
 	return ""
 }
 
-// await starts a raft call and waits for its future or the end of ctx. The call must
+// awaitFuture starts a raft call and waits for its future or the end of ctx. The call must
 // itself end by then, or when this node loses leadership.
-func (r *Runtime) await(ctx context.Context, begin func() raft.Future) error {
+func (r *Runtime) awaitFuture(ctx context.Context, begin func() raft.Future) error {
 	calls := &r.server.Load().calls
-	if !calls.enter() {
+	if !calls.beginCall() {
 		return ErrStopped
 	}
 	result := make(chan error, 1)
 	go func() { // stopServer waits for it before it shuts raft down
-		defer calls.leave()
+		defer calls.endCall()
 		result <- begin().Error()
 	}()
 	select {

@@ -19,33 +19,33 @@ import (
 // heartbeat timeout needs a new server over the same log and state machine (docs/internals/rules.md#s17). Open
 // starts the first server; after that, only the goroutine of Run replaces it.
 type server struct {
-	raft          *raft.Raft
-	trans         *serialTransport
-	forwarding    sync.WaitGroup // waits for the goroutines of trans
-	streams       *raftStreams
-	calls         callTracker
-	logs          raft.LogStore // the log, with a cache of recent entries
-	retainingLog  *catchup.Log  // wraps logs for raft, and keeps entries that lagging followers need
-	heartbeat     time.Duration
-	reloadMu      sync.Mutex    // held by reload
-	pendingChange chan struct{} // size 1: held until a membership change has committed or failed
+	raft                *raft.Raft
+	trans               *serialTransport
+	transportGoroutines sync.WaitGroup // waits for the goroutines of trans
+	streams             *raftStreams
+	calls               callTracker
+	logs                raft.LogStore // the log, with a cache of recent entries
+	retainingLog        *catchup.Log  // wraps logs for raft, and keeps entries that lagging followers need
+	heartbeatTimeout    time.Duration
+	reloadMu            sync.Mutex    // held by reloadConfig
+	pendingConfigChange chan struct{} // size 1: held until a membership change has committed or failed
 }
 
 // startServer starts raft with the given heartbeat timeout. The state machine keeps its state unless the newest
 // snapshot is ahead of it.
 func (r *Runtime) startServer(disk *storage, heartbeat time.Duration) error {
 	streams := &raftStreams{
-		Listener: r.cfg.Port.Accept(transport.KindRaft), port: r.cfg.Port, admitted: &r.admitted,
-		closed: make(chan struct{}), onDisconnect: r.leaderMissing.Notify, open: map[string]*acceptedStreams{},
+		Listener: r.cfg.Port.Accept(transport.KindRaft), port: r.cfg.Port, admission: &r.streamAdmission,
+		closed: make(chan struct{}), onDisconnect: r.leaderMissing.Notify, acceptedByPeer: map[string]*acceptedStreams{},
 	}
-	s := &server{heartbeat: heartbeat, streams: streams, pendingChange: make(chan struct{}, 1)}
+	s := &server{heartbeatTimeout: heartbeat, streams: streams, pendingConfigChange: make(chan struct{}, 1)}
 	s.trans = newSerialTransport(raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: streams, ServerAddressProvider: targets(r.Target), Logger: r.cfg.RaftLogger("raft-net"),
-		MaxPool: idleStreams, MaxRPCsInFlight: 1, Timeout: requestTimeout, MsgpackUseNewTimeFormat: true,
+		Stream: streams, ServerAddressProvider: addressProvider(r.Target), Logger: r.cfg.RaftLogger("raft-net"),
+		MaxPool: maxIdleStreams, MaxRPCsInFlight: 1, Timeout: requestTimeout, MsgpackUseNewTimeFormat: true,
 	}), heartbeat)
-	s.trans.onSendSnapshot = r.logTransfer
+	s.trans.onSendSnapshot = r.logSnapshotTransfer
 	s.trans.generations = &streams.generations
-	s.trans.onHeartbeatTimeout = streams.transfers.expire
+	s.trans.onHeartbeatTimeout = streams.largeRequests.abortAllTo
 	s.trans.committedTimeout = func() time.Duration { return r.View().Heartbeat.Timeout }
 	disk.log.SetWriteLimit(logstore.WriteLimit(heartbeat))
 	err := disk.log.Guard(func() error {
@@ -57,8 +57,8 @@ func (r *Runtime) startServer(disk *storage, heartbeat time.Duration) error {
 		config.NoSnapshotRestoreOnStart = len(list) > 0 && list[0].Index <= r.View().Index
 		logs, stable := disk.log.ForRaft(nil)
 		s.logs = logs
-		s.retainingLog = r.retainingLog(s, disk)
-		snapshots := watchedSnapshots{disk.snapshots, s.trans, r.snapshotFailed}
+		s.retainingLog = r.newRetainingLog(s, disk)
+		snapshots := failureReportingSnapshots{disk.snapshots, s.trans, r.snapshotFailed}
 		s.raft, err = raft.NewRaft(config, r.machine, s.retainingLog, stable, snapshots, s.trans)
 		return err
 	})
@@ -77,17 +77,17 @@ func (r *Runtime) startServer(disk *storage, heartbeat time.Duration) error {
 	s.trans.raft.Store(s.raft)
 	s.trans.shouldDelayCampaign.Store(new(func(term uint64) bool { return r.shouldDelayCampaign(s, term) }))
 	s.trans.hasDiverged = func(a *raft.AppendEntriesRequest) bool { return r.hasDiverged(s.raft, a) }
-	s.trans.trim = func(a *raft.AppendEntriesRequest) { skipStored(disk.log, s.raft.LastIndex(), a) }
+	s.trans.skipStoredEntry = func(a *raft.AppendEntriesRequest) { skipStoredEntry(disk.log, s.raft.LastIndex(), a) }
 	s.trans.onLeaderCommit = r.LearnCommitted
 	s.trans.onSnapshotStall = func() { r.cfg.Port.CloseStreams(transport.KindRaft) }
-	s.forwarding.Go(s.trans.run)
-	s.forwarding.Go(func() { s.trans.commits.run(s.trans.closed) })
+	s.transportGoroutines.Go(s.trans.run)
+	s.transportGoroutines.Go(func() { s.trans.commitNotifier.run(s.trans.closed) })
 	r.server.Store(s)
 	return nil
 }
 
-// Disconnect closes all raft connections. Nodes that no longer hear this leader elect
-// another, even while a hanging disk delays the shutdown of this one.
+// Disconnect closes all raft connections. If this node leads, the others can then elect a new leader, even
+// while a hanging disk delays this node's shutdown.
 func (r *Runtime) Disconnect() {
 	r.server.Load().trans.Close()
 	r.cfg.Port.CloseStreams(transport.KindRaft)
@@ -101,8 +101,8 @@ func (r *Runtime) stopServer(s *server) error {
 	r.cfg.Port.CloseStreams(transport.KindRaft)
 	s.trans.CloseStreams()
 	err := down.Error()
-	s.trans.repeating.Wait()
-	s.forwarding.Wait()
+	s.trans.extraHeartbeats.Wait()
+	s.transportGoroutines.Wait()
 	return err
 }
 
@@ -121,7 +121,7 @@ func (r *Runtime) SetHeartbeat(ctx context.Context, heartbeat time.Duration, why
 	case r.heartbeatChanges <- change:
 	case <-ctx.Done():
 		return fmt.Errorf("change heartbeat: %w", ctx.Err())
-	case <-r.ended:
+	case <-r.runDone:
 		return ErrStopped
 	}
 	select {
@@ -129,16 +129,16 @@ func (r *Runtime) SetHeartbeat(ctx context.Context, heartbeat time.Duration, why
 		return err
 	case <-ctx.Done():
 		return fmt.Errorf("change heartbeat: %w", ctx.Err())
-	case <-r.ended:
+	case <-r.runDone:
 		return ErrStopped
 	}
 }
 
-// restart saves a new heartbeat timeout to disk, and replaces the raft server with one that uses it. This node
+// restartRaft saves a new heartbeat timeout to disk, and replaces the raft server with one that uses it. This node
 // must not lead a term in the meantime. An error stops the node.
-func (r *Runtime) restart(ctx context.Context, change heartbeatChange) error {
+func (r *Runtime) restartRaft(ctx context.Context, change heartbeatChange) error {
 	old, disk := r.server.Load(), r.storage.Load()
-	if old.heartbeat == change.heartbeat {
+	if old.heartbeatTimeout == change.heartbeat {
 		return nil
 	}
 	began := time.Now()
@@ -149,7 +149,8 @@ func (r *Runtime) restart(ctx context.Context, change heartbeatChange) error {
 	if err := errors.Join(r.stopServer(old), r.startServer(disk, change.heartbeat)); err != nil {
 		return err
 	}
-	r.log.Info("raft restarted with another heartbeat", "heartbeat", change.heartbeat, "was", old.heartbeat, "why", change.why, "took", time.Since(began))
+	r.log.Info("raft restarted with another heartbeat", "heartbeat", change.heartbeat,
+		"was", old.heartbeatTimeout, "why", change.why, "took", time.Since(began))
 	return nil
 }
 
@@ -157,17 +158,19 @@ func (r *Runtime) restart(ctx context.Context, change heartbeatChange) error {
 // which it was elected.
 func (r *Runtime) Heartbeat() time.Duration {
 	if s := r.server.Load(); s != nil {
-		return s.heartbeat
+		return s.heartbeatTimeout
 	}
 	return 0
 }
 
-// timeout returns the longer of this node's heartbeat timeout and the committed one. Waits for other voters are
-// based on it, because a leader may run with a shorter timeout than its followers need.
-func (r *Runtime) timeout() time.Duration { return max(r.Heartbeat(), r.View().Heartbeat.Timeout) }
+// effectiveTimeout returns the longer of this node's heartbeat timeout and the committed one. Waits for other
+// voters are based on it, because a leader may run with a shorter timeout than its followers need.
+func (r *Runtime) effectiveTimeout() time.Duration {
+	return max(r.Heartbeat(), r.View().Heartbeat.Timeout)
+}
 
-// entriesMax is how many entries raft sends in one request.
-const entriesMax = 64
+// maxAppendEntries is how many entries raft sends in one request.
+const maxAppendEntries = 64
 
 func (r *Runtime) raftConfig(heartbeat time.Duration) *raft.Config {
 	c := raft.DefaultConfig()
@@ -176,10 +179,10 @@ func (r *Runtime) raftConfig(heartbeat time.Duration) *raft.Config {
 	c.HeartbeatTimeout, c.ElectionTimeout = heartbeat, heartbeat
 	c.LeaderLeaseTimeout = tuning.Lease(heartbeat)
 	c.CommitTimeout = time.Second // commitNotifier tells followers sooner
-	c.MaxAppendEntries = entriesMax
+	c.MaxAppendEntries = maxAppendEntries
 	c.ShutdownOnRemove = false
 	c.NoLegacyTelemetry = true
-	r.cfg.Snapshots.set(c)
+	r.cfg.Snapshots.applyTo(c)
 	c.Logger = r.cfg.RaftLogger("raft")
 	return c
 }

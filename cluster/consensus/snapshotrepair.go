@@ -16,43 +16,43 @@ import (
 	"github.com/holdfast-cluster/holdfast/internal/sys/chans"
 )
 
-// snapshotYieldEvery is the minimum time between two hand-overs of leadership by a node that has no readable
-// snapshot. The next leader may have the same problem.
-const snapshotYieldEvery = time.Minute
+// snapshotHandOverMinGap is the minimum time between two hand-overs of leadership by a node that has no
+// readable snapshot. The next leader may have the same problem.
+const snapshotHandOverMinGap = time.Minute
 
-// watchedSnapshots wraps the snapshot store for raft. It signals when a leader cannot find or open its snapshot,
-// because raft only logs that, and tries the same snapshot again.
-type watchedSnapshots struct {
+// failureReportingSnapshots wraps the snapshot store for raft. It signals when a leader cannot find or open its
+// snapshot, because raft only logs that, and tries the same snapshot again.
+type failureReportingSnapshots struct {
 	raft.SnapshotStore
 	trans  *serialTransport
 	failed chan<- struct{}
 }
 
 // List implements raft.SnapshotStore. A leader calls it whenever a follower needs a snapshot.
-func (w watchedSnapshots) List() ([]*raft.SnapshotMeta, error) {
+func (w failureReportingSnapshots) List() ([]*raft.SnapshotMeta, error) {
 	if w.trans.leadingTerm() != 0 {
 		_, err := newestSnapshot(w.trans.raft.Load(), w.SnapshotStore)
-		w.report(err)
+		w.signalIfError(err)
 	}
 	return w.SnapshotStore.List()
 }
 
 // Open implements raft.SnapshotStore.
-func (w watchedSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
+func (w failureReportingSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	meta, state, err := w.SnapshotStore.Open(id)
-	w.report(err)
+	w.signalIfError(err)
 	return meta, state, err
 }
 
-func (w watchedSnapshots) report(err error) {
+func (w failureReportingSnapshots) signalIfError(err error) {
 	if err != nil {
 		chans.Signal(w.failed)
 	}
 }
 
-// newestSnapshot returns the id of the snapshot that raft would send. It fails if that is not the last one
-// that raft has written: the store does not list a snapshot that is deleted or has unreadable metadata,
-// and the log may not reach back to an older one.
+// newestSnapshot returns the id of the snapshot that raft would send. It fails if the last snapshot that raft
+// wrote is no longer listed, because it was deleted or its metadata is unreadable. An older snapshot is no
+// substitute, since the entries after it may have been compacted.
 func newestSnapshot(server *raft.Raft, store raft.SnapshotStore) (string, error) {
 	written, _ := strconv.ParseUint(server.Stats()["last_snapshot_index"], 10, 64)
 	list, err := store.List()
@@ -98,12 +98,12 @@ func (r *Runtime) ReplaceSnapshots(ctx context.Context) error {
 			}
 			r.log.Warn("cannot replace the raft snapshot", "error", err)
 			// Do not hand over after the first failure, which may be due to a membership change.
-			if tries > 0 && time.Since(yielded) >= snapshotYieldEvery && r.yieldForSnapshot(ctx) {
+			if tries > 0 && time.Since(yielded) >= snapshotHandOverMinGap && r.handOverForSnapshot(ctx) {
 				yielded = time.Now()
 			}
-			wait.Sleep(ctx, snapshotRetry)
+			wait.Sleep(ctx, snapshotRetryDelay)
 		}
-		r.noSnapshot.Store(false)
+		r.snapshotUnreadable.Store(false)
 	}
 }
 
@@ -113,19 +113,20 @@ func (r *Runtime) replaceSnapshot(ctx context.Context) error {
 	if err == nil {
 		return nil
 	}
-	r.noSnapshot.Store(true)
+	r.snapshotUnreadable.Store(true)
 	r.log.Warn("a follower needs the raft snapshot, which cannot be read: writing a new one", "error", err)
 	// raft refuses a snapshot until an entry follows the last change of the configuration, such as the
 	// one that has added the follower.
 	if term := r.Term(); term != nil {
-		briefly, cancel := context.WithTimeout(ctx, max(confirmWithin, r.timeout()))
+		briefly, cancel := context.WithTimeout(ctx, max(minConfirmTimeout, r.effectiveTimeout()))
 		_, _ = term.Propose(briefly, Fence{}) // fails if the majority needs that follower
 		cancel()
 	}
-	if err := r.await(ctx, func() raft.Future { return r.Raft().Snapshot() }); err != nil {
+	if err := r.awaitFuture(ctx, func() raft.Future { return r.Raft().Snapshot() }); err != nil {
 		return err
 	}
-	// Damaged metadata can make the old snapshot look newer, and raft would keep it as the fallback.
+	// Move damaged snapshots aside. With corrupt metadata, one could look newer than it is, and raft would keep
+	// it.
 	disk := r.storage.Load()
 	damaged, err := logstore.CheckContinuous(disk.log, disk.snapshots, disk.path)
 	if len(damaged) > 0 || err != nil {
@@ -134,14 +135,14 @@ func (r *Runtime) replaceSnapshot(ctx context.Context) error {
 	return r.checkSnapshot()
 }
 
-// yieldForSnapshot transfers leadership, and reports whether another voter has taken over. It tries the voters in
-// random order, so that two with the same fault do not pass leadership back and forth forever.
-func (r *Runtime) yieldForSnapshot(ctx context.Context) bool {
+// handOverForSnapshot transfers leadership, and reports whether another voter has taken over. It tries the
+// voters in random order, so that two with the same fault do not pass leadership back and forth forever.
+func (r *Runtime) handOverForSnapshot(ctx context.Context) bool {
 	term := r.Term()
 	if term == nil {
 		return false
 	}
-	voters := r.successors(term.otherVoters())
+	voters := r.preferredSuccessors(term.otherVoters())
 	for _, i := range rand.Perm(len(voters)) {
 		if term.TransferLeadership(ctx, &voters[i]) == nil {
 			r.log.Warn("handed leadership over, because this node has no snapshot to send")
@@ -154,7 +155,7 @@ func (r *Runtime) yieldForSnapshot(ctx context.Context) bool {
 // LacksSnapshotFor reports whether a follower whose log ends at index needs a snapshot that this leader
 // cannot read.
 func (r *Runtime) LacksSnapshotFor(index uint64) bool {
-	return r.noSnapshot.Load() && r.lacksEntry(index)
+	return r.snapshotUnreadable.Load() && r.lacksEntry(index)
 }
 
 // lacksEntry reports whether the log has no entry at index.

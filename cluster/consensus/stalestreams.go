@@ -10,62 +10,65 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/tuning"
 )
 
-// staleAfter is how long a dialed stream may be idle and still be reused. A firewall may silently drop an idle
-// stream, and a request on it would wait for its whole timeout. Heartbeats keep their stream from becoming stale.
-const staleAfter = 2 * tuning.Longest / tuning.HeartbeatsSent
+// streamMaxIdle is how long a dialed stream may be idle and still be reused. A firewall may silently drop an
+// idle stream, and a request on it would wait for its whole timeout. Heartbeats keep their stream from becoming
+// stale.
+const streamMaxIdle = 2 * tuning.Longest / tuning.HeartbeatsSent
 
-// generations invalidates the pooled streams to a server. Each server has a counter, its generation, and a stream
+// streamGenerations invalidates the pooled streams to a server. Each server has a counter, its generation, and a stream
 // may be reused only if it was dialed in the current one (docs/internals/rules.md#s17). raft's pool cannot be
 // emptied for one server, so an outdated [dialedStream] replaces its own connection. The zero value is ready to
 // use.
-type generations struct {
+type streamGenerations struct {
 	mu      sync.Mutex
-	servers map[raft.ServerID]generation
+	servers map[raft.ServerID]streamGeneration
 }
 
-type generation struct {
+type streamGeneration struct {
 	number uint64
 	term   uint64 // the raft term for which the generation was started
 }
 
-// of returns the number of a server's present generation.
-func (g *generations) of(id raft.ServerID) uint64 {
+// current returns the number of a server's current generation.
+func (g *streamGenerations) current(id raft.ServerID) uint64 {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.servers[id].number
 }
 
 // invalidate makes all streams to a server outdated, for an election in the given term.
-func (g *generations) invalidate(id raft.ServerID, term uint64) {
+func (g *streamGenerations) invalidate(id raft.ServerID, term uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.next(id, term)
+	g.advanceGeneration(id, term)
 }
 
-// invalidateOnce is like invalidate, but does nothing if that was already done for the given term.
-func (g *generations) invalidateOnce(id raft.ServerID, term uint64) {
+// invalidateOncePerTerm is like invalidate, but does nothing if that was already done for the given term.
+func (g *streamGenerations) invalidateOncePerTerm(id raft.ServerID, term uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if term > g.servers[id].term {
-		g.next(id, term)
+		g.advanceGeneration(id, term)
 	}
 }
 
-// invalidateFailed ends the generation of a stream that has failed, because its other streams are probably dead too.
-func (g *generations) invalidateFailed(id raft.ServerID, number uint64) {
+// invalidateAfterFailure is called when a stream has failed. It invalidates all streams of the same generation
+// to that server, because they are probably dead too.
+func (g *streamGenerations) invalidateAfterFailure(id raft.ServerID, number uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if present := g.servers[id]; present.number == number {
-		g.next(id, present.term)
+		g.advanceGeneration(id, present.term)
 	}
 }
 
-// next begins a generation. The caller must hold g.mu.
-func (g *generations) next(id raft.ServerID, term uint64) {
+// advanceGeneration increments a server's generation, so that its pooled streams must dial again. The caller
+// must hold g.mu.
+func (g *streamGenerations) advanceGeneration(id raft.ServerID, term uint64) {
 	if g.servers == nil {
-		g.servers = map[raft.ServerID]generation{}
+		g.servers = map[raft.ServerID]streamGeneration{}
 	}
-	g.servers[id] = generation{g.servers[id].number + 1, term}
+	g.servers[id] = streamGeneration{g.servers[id].number + 1, term}
 }
 
 // RequestVote asks for a vote on a stream that was dialed for this election, because raft asks only once.
@@ -87,8 +90,9 @@ func (t *serialTransport) TimeoutNow(
 	began := time.Now()
 	err := t.NetworkTransport.TimeoutNow(id, to, args, resp)
 	_, down := errors.AsType[dialError](err)
-	// The request has no term, so a late one would depose whoever leads by then.
-	if err == nil || down || time.Since(began) > t.interval() || t.leadingTerm() != term {
+	// Retry only promptly and in the same term: TimeoutNow carries no term, so a late one would depose the next
+	// leader.
+	if err == nil || down || time.Since(began) > t.heartbeatInterval() || t.leadingTerm() != term {
 		return err
 	}
 	return t.NetworkTransport.TimeoutNow(id, to, args, resp)

@@ -53,7 +53,7 @@ func TestRequestsAvoidDeadStreams(t *testing.T) {
 			}},
 			{"first entries of a term", func() error { return entries(3) }},
 			{"entries after an idle time", func() error {
-				time.Sleep(staleAfter + time.Millisecond)
+				time.Sleep(streamMaxIdle + time.Millisecond)
 				return entries(3)
 			}},
 		} {
@@ -70,21 +70,21 @@ func TestRequestsAvoidDeadStreams(t *testing.T) {
 func TestIdleStreamIsNoConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disconnects := 0
-		streams := &raftStreams{onDisconnect: func() { disconnects++ }, open: map[string]*acceptedStreams{}}
+		streams := &raftStreams{onDisconnect: func() { disconnects++ }, acceptedByPeer: map[string]*acceptedStreams{}}
 		accept := func() net.Conn {
 			near, _ := net.Pipe()
 			return streams.track(near, "a")
 		}
 		idle := accept()
 		accept() // a firewall has dropped it
-		time.Sleep(2 * abandonedAfter)
+		time.Sleep(2 * streamAbandonedAfter)
 		used := accept()
 		idle.Close()
-		if !streams.connected("a") || disconnects > 0 {
+		if !streams.isConnected("a") || disconnects > 0 {
 			t.Error("disconnected by the end of an idle stream")
 		}
 		used.Close()
-		if streams.connected("a") || disconnects != 1 {
+		if streams.isConnected("a") || disconnects != 1 {
 			t.Errorf("still connected, with %d notifications", disconnects)
 		}
 	})

@@ -14,16 +14,16 @@ import (
 
 // Limits of what a leader sends to standbys (docs/internals/rules.md#s17).
 const (
-	// manyServers is the cluster size from which requests to standbys are rate-limited. It exceeds the largest
-	// possible number of voters.
-	manyServers = 12
+	// largeClusterSize is the cluster size from which requests to standbys are rate-limited. It exceeds the
+	// largest possible number of voters.
+	largeClusterSize = 12
 	// After standbyBurst requests in a row, the leader leaves a gap between its requests to a standby. The gap grows
 	// with the number of servers, so that the leader's total rate of requests does not.
 	standbyBurst        = 4
 	standbyGapPerServer = 2 * time.Millisecond
 	standbyGapMax       = 250 * time.Millisecond
-	// hurryFor is how long [Runtime.Hurry] lifts the limits for a standby.
-	hurryFor = time.Second
+	// limitExemptionTime is how long [Runtime.Hurry] lifts the limits for a standby.
+	limitExemptionTime = time.Second
 )
 
 // standbyLimiter limits the rate of requests to each standby of a large cluster. Otherwise every entry would cost
@@ -31,7 +31,7 @@ const (
 // requests would grow with the square of the cluster's size. No commit waits for a standby, so it can just as well
 // get its entries in batches.
 type standbyLimiter struct {
-	bulk bulkWindow
+	bulkWindow bulkWindow
 
 	mu      sync.Mutex
 	servers map[raft.ServerID]*standbyLimit
@@ -39,23 +39,24 @@ type standbyLimiter struct {
 
 // standbyLimit is the rate limiter's state for one standby.
 type standbyLimit struct {
-	next      time.Time // when the next request would be allowed without a burst
-	hurriedAt time.Time
-	hurried   wait.Notifier
+	nextAllowedAt time.Time // when the next request would be allowed without a burst
+	liftedAt      time.Time
+	lifted        wait.Notifier
 }
 
-// of returns the limiter's state for a server. The caller must hold p.mu.
-func (p *standbyLimiter) of(id raft.ServerID) *standbyLimit {
+// limitFor returns the limiter's state for a server. The caller must hold p.mu.
+func (p *standbyLimiter) limitFor(id raft.ServerID) *standbyLimit {
 	if p.servers[id] == nil {
 		p.servers[id] = new(standbyLimit)
 	}
 	return p.servers[id]
 }
 
-// isLimited reports whether requests to a server may be delayed. A delay must end when hurried is closed.
+// isLimited reports whether requests to a server are rate-limited. The returned channel is closed when the
+// limit is lifted, and the caller must then stop waiting.
 func (p *standbyLimiter) isLimited(id raft.ServerID, servers []raft.Server) (hurried <-chan struct{}, ok bool) {
 	isStandby := func(s raft.Server) bool { return s.ID == id && s.Suffrage != raft.Voter }
-	if len(servers) < manyServers || !slices.ContainsFunc(servers, isStandby) {
+	if len(servers) < largeClusterSize || !slices.ContainsFunc(servers, isStandby) {
 		return nil, false
 	}
 	p.mu.Lock()
@@ -63,32 +64,34 @@ func (p *standbyLimiter) isLimited(id raft.ServerID, servers []raft.Server) (hur
 	if len(p.servers) > 2*len(servers) { // most tracked servers have left the cluster
 		clear(p.servers)
 	}
-	s := p.of(id)
-	return s.hurried.Next(), time.Since(s.hurriedAt) >= hurryFor
+	s := p.limitFor(id)
+	return s.lifted.Next(), time.Since(s.liftedAt) >= limitExemptionTime
 }
 
-// pause counts a request to a standby, and returns how long the next request must wait. servers is the cluster's size.
-func (p *standbyLimiter) pause(id raft.ServerID, servers int) time.Duration {
+// reserveRequest counts a request to a standby, and returns how long the next request must wait. servers is the
+// cluster's size.
+func (p *standbyLimiter) reserveRequest(id raft.ServerID, servers int) time.Duration {
 	gap := min(time.Duration(servers)*standbyGapPerServer, standbyGapMax)
 	burst := standbyBurst * gap
 	gap -= rand.N(gap / 4) // so that the standbys do not all answer at the same moment
 
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	s := p.of(id)
-	ahead := max(time.Until(s.next), 0)
+	s := p.limitFor(id)
+	ahead := max(time.Until(s.nextAllowedAt), 0)
 	ahead = min(ahead, burst) + gap // no pause is longer than a gap
-	s.next = time.Now().Add(ahead)
+	s.nextAllowedAt = time.Now().Add(ahead)
 	return max(ahead-burst, 0)
 }
 
-// hurry ends the current delay of requests to a standby, and prevents further delays for hurryFor.
-func (p *standbyLimiter) hurry(id raft.ServerID) {
+// liftLimit ends the current delay of requests to a standby, and prevents further delays for
+// limitExemptionTime.
+func (p *standbyLimiter) liftLimit(id raft.ServerID) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if s := p.servers[id]; s != nil {
-		s.hurriedAt = time.Now()
-		s.hurried.Notify()
+		s.liftedAt = time.Now()
+		s.lifted.Notify()
 	}
 }
 
@@ -96,37 +99,38 @@ func (p *standbyLimiter) hurry(id raft.ServerID) {
 // entries it returns nil, which turns the limit off, because the receiver is catching up.
 func (t *serialTransport) serversForLimiter(request *raft.AppendEntriesRequest) []raft.Server {
 	r := t.raft.Load()
-	if r == nil || len(request.Entries) >= entriesMax {
+	if r == nil || len(request.Entries) >= maxAppendEntries {
 		return nil
 	}
 	return r.GetConfiguration().Configuration().Servers
 }
 
-// awaitTurn delays a large request to a standby until it fits the [bulkWindow]. The caller calls end after the answer.
-func (t *serialTransport) awaitTurn(id raft.ServerID, request *raft.AppendEntriesRequest) (end func()) {
+// awaitBulkWindow delays a large request to a standby until it fits the [bulkWindow]. The caller calls end
+// after the answer.
+func (t *serialTransport) awaitBulkWindow(id raft.ServerID, request *raft.AppendEntriesRequest) (end func()) {
 	bytes := 0
 	for _, entry := range request.Entries {
 		bytes += len(entry.Data)
 	}
-	if bytes < bulkBytes {
+	if bytes < bulkRequestMinBytes {
 		return func() {}
 	}
-	hurried, held := t.standbys.isLimited(id, t.serversForLimiter(request))
+	hurried, held := t.standbyLimiter.isLimited(id, t.serversForLimiter(request))
 	if !held {
 		return func() {}
 	}
-	return t.standbys.bulk.takeTurn(bytes, hurried, t.closed)
+	return t.standbyLimiter.bulkWindow.acquire(bytes, hurried, t.closed)
 }
 
 // throttle blocks after a request to a standby until the rate limit allows the next one.
 func (t *serialTransport) throttle(id raft.ServerID, answered *raft.AppendEntriesRequest) {
 	servers := t.serversForLimiter(answered)
-	hurried, held := t.standbys.isLimited(id, servers)
+	hurried, held := t.standbyLimiter.isLimited(id, servers)
 	if !held {
 		return
 	}
 	select {
-	case <-time.After(t.standbys.pause(id, len(servers))):
+	case <-time.After(t.standbyLimiter.reserveRequest(id, len(servers))):
 	case <-hurried:
 	case <-t.closed:
 	}
@@ -146,19 +150,19 @@ func (t *serialTransport) sendCommitNotice(
 // Hurry briefly lifts the rate limit for a follower, because a client of that follower may be waiting for new entries.
 func (r *Runtime) Hurry(instance string) {
 	if s := r.server.Load(); s != nil {
-		s.trans.standbys.hurry(raft.ServerID(instance))
+		s.trans.standbyLimiter.liftLimit(raft.ServerID(instance))
 	}
 }
 
 // LearnHeartbeat records the heartbeat timeout that a follower has reported. It must not be called before Open.
 func (r *Runtime) LearnHeartbeat(instance string, heartbeat time.Duration) {
-	r.server.Load().trans.trips.setStandbyTimeout(raft.ServerID(instance), heartbeat == tuning.Longest)
+	r.server.Load().trans.heartbeats.setStandbyTimeout(raft.ServerID(instance), heartbeat == tuning.Longest)
 }
 
 // FirstHeartbeat returns the heartbeat timeout for a node that has just joined. In a large cluster the node will
 // probably stay a standby, so it gets a standby's timeout at once, which saves a restart of raft.
 func (t *Term) FirstHeartbeat() time.Duration {
-	if len(t.Servers()) >= manyServers {
+	if len(t.Servers()) >= largeClusterSize {
 		return tuning.Longest
 	}
 	return t.runtime.View().Heartbeat.Timeout

@@ -9,13 +9,13 @@ import (
 // A server that is about to vote must get the heartbeats of a voter, even if an older report of its longest
 // heartbeat arrives late.
 func TestLateReportDoesNotSpareVoter(t *testing.T) {
-	var trips roundTrips
+	var trips heartbeatTracker
 	trips.reset()
 	trips.recordSuffrage("promoted", true)
 	trips.setStandbyTimeout("promoted", true)
 	trips.recordSuffrage("promoted", false) // the configuration does not have its vote yet
-	trips.pause("promoted", time.Millisecond)
-	if pause := trips.pause("promoted", time.Millisecond); pause > 2*time.Millisecond {
+	trips.scheduleNext("promoted", time.Millisecond)
+	if pause := trips.scheduleNext("promoted", time.Millisecond); pause > 2*time.Millisecond {
 		t.Errorf("its next heartbeat is sent in %v", pause)
 	}
 }
@@ -26,10 +26,10 @@ func TestLargeRequestsTakeTurns(t *testing.T) {
 		var w bulkWindow
 		waited := func() (took time.Duration, end func()) {
 			began := time.Now()
-			end = w.takeTurn(bulkBytes, nil, nil)
+			end = w.acquire(bulkRequestMinBytes, nil, nil)
 			return time.Since(began), end
 		}
-		for range 3 * bulkRequestsMin {
+		for range 3 * bulkInFlightMin {
 			took, end := waited()
 			if took > 0 {
 				t.Fatalf("a request waited for %v, although all others were answered", took)
@@ -37,13 +37,13 @@ func TestLargeRequestsTakeTurns(t *testing.T) {
 			end()
 		}
 		var unanswered []func()
-		for range bulkRequestsMin {
+		for range bulkInFlightMin {
 			_, end := waited()
 			unanswered = append(unanswered, end)
 		}
 		took, end := waited()
-		if took != bulkTurnMax {
-			t.Errorf("a request waited for %v behind unanswered ones, want %v", took, bulkTurnMax)
+		if took != bulkInFlightMaxAge {
+			t.Errorf("a request waited for %v behind unanswered ones, want %v", took, bulkInFlightMaxAge)
 		}
 		end()
 		for _, end := range unanswered {

@@ -47,7 +47,7 @@ func (r *Runtime) Status() Status {
 	s.Servers = r.Servers()
 	for _, one := range s.Servers {
 		if one.Voter {
-			if s.Leader == nil { // with a leader, an unnamed voter was removed, and its node id may be reused
+			if s.Leader == nil { // with a leader, a voter without a name was removed, so leave it unnamed
 				one.Node = r.voterName(one)
 			}
 			s.Voters = append(s.Voters, one.Node)
@@ -62,7 +62,7 @@ func (r *Runtime) Servers() []Server {
 	book := r.addresses() // cached, because every read calls this
 	configuration := r.configuration()
 	if !slices.Equal(configuration, book.servers) {
-		return namedServers(configuration, book.node)
+		return namedServers(configuration, book.nodeByInstance)
 	}
 	return slices.Clone(book.namedServers)
 }
@@ -85,5 +85,5 @@ func serverOf(s raft.Server, nodes map[string]*placement.Node) Server {
 
 // WorstDelays returns the longest recent synced write, and the longest recent delay of a timer.
 func (r *Runtime) WorstDelays() (write, timer time.Duration) {
-	return r.storage.Load().log.WorstWrite(), r.lag.worst.Get(time.Now())
+	return r.storage.Load().log.WorstWrite(), r.timerLag.longWindow.Get(time.Now())
 }

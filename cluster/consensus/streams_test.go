@@ -30,19 +30,21 @@ func portTransport(t *testing.T, sim *simnet.Net, instance, ip string) (*serialT
 	if err != nil {
 		t.Fatal(err)
 	}
-	admitted := newAdmission()
-	admitted.enter = func(transport.Identity) error { return nil }
+	admitted := newStreamAdmission()
+	admitted.checkPeer = func(transport.Identity) error { return nil }
 	close(admitted.ready)
 	streams := &raftStreams{
-		Listener: port.Accept(transport.KindRaft), port: port, admitted: &admitted,
-		closed: make(chan struct{}), onDisconnect: func() {}, open: map[string]*acceptedStreams{},
+		Listener: port.Accept(transport.KindRaft), port: port, admission: &admitted,
+		closed: make(chan struct{}), onDisconnect: func() {}, acceptedByPeer: map[string]*acceptedStreams{},
 	}
 	trans := newSerialTransport(raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: streams, MaxPool: idleStreams, Timeout: time.Second, Logger: hclog.NewNullLogger(),
-		ServerAddressProvider: targets(func(id string) transport.Target { return transport.Target{Instance: id, Address: "10.0.0.2:1"} }),
+		Stream: streams, MaxPool: maxIdleStreams, Timeout: time.Second, Logger: hclog.NewNullLogger(),
+		ServerAddressProvider: addressProvider(func(id string) transport.Target {
+			return transport.Target{Instance: id, Address: "10.0.0.2:1"}
+		}),
 	}), time.Second)
 	trans.generations = &streams.generations
-	trans.onHeartbeatTimeout = streams.transfers.expire
+	trans.onHeartbeatTimeout = streams.largeRequests.abortAllTo
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() { _ = port.Run(ctx) })

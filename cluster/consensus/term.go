@@ -15,10 +15,10 @@ import (
 
 // Timeouts of a term.
 const (
-	barrierTimeout = 5 * time.Second
-	barrierRetry   = 100 * time.Millisecond
-	configTimeout  = 5 * time.Second
-	proposeTimeout = 10 * time.Second
+	barrierTimeout      = 5 * time.Second
+	barrierRetryDelay   = 100 * time.Millisecond
+	configChangeTimeout = 5 * time.Second
+	proposeTimeout      = 10 * time.Second
 )
 
 // Term is a raft term in which this node is the leader. Config.Lead receives it, and calls [Term.Barrier],
@@ -27,22 +27,22 @@ type Term struct {
 	Number  uint64    // raft's term number; set by Barrier
 	Elected time.Time // when this node won the election
 
-	runtime        *Runtime
-	raft           *raft.Raft
-	clusterTime    func() placement.Time
-	proposer       *proposer
-	verifier       *verifier
-	leaseVerifier  *verifier     // confirms leadership for lease renewals, with disk writes
-	membershipLock chan struct{} // size 1: held during a membership change
-	pendingChange  chan struct{} // server.pendingChange, which outlives the term
-	ended          <-chan struct{}
+	runtime             *Runtime
+	raft                *raft.Raft
+	clusterTime         func() placement.Time
+	proposer            *proposer
+	verifier            *leadershipVerifier
+	leaseVerifier       *leadershipVerifier // confirms leadership for lease renewals, with disk writes
+	membershipLock      chan struct{}       // size 1: held during a membership change
+	pendingConfigChange chan struct{}       // server.pendingConfigChange, which outlives the term
+	ended               <-chan struct{}
 }
 
 // Run starts a term whenever this node is elected, and ends it when leadership is lost. It also carries out
 // restores and changes of the heartbeat timeout. Each of these first ends the current term and waits for it, so
 // they never overlap. Run returns nil when ctx ends. An error means that raft has stopped.
 func (r *Runtime) Run(ctx context.Context) error {
-	defer close(r.ended)
+	defer close(r.runDone)
 	var campaigns sync.WaitGroup
 	defer campaigns.Wait()
 	ctx, cancel := context.WithCancel(ctx)
@@ -56,7 +56,7 @@ func (r *Runtime) Run(ctx context.Context) error {
 		stop()
 		unregister()
 		stop = func() {}
-		err := r.restart(ctx, to)
+		err := r.restartRaft(ctx, to)
 		to.result <- err
 		if err == nil {
 			current = r.server.Load().raft
@@ -71,9 +71,9 @@ func (r *Runtime) Run(ctx context.Context) error {
 			return nil
 		case <-observations:
 			r.leaderNotifier.Notify()
-		case request := <-r.restores:
+		case request := <-r.restoreRequests:
 			stop()
-			stopProbe := r.probeLog(ctx)
+			stopProbe := r.startLogDiskChecks(ctx)
 			request.result <- r.restore(current, request)
 			stopProbe()
 			if stop = func() {}; current.State() == raft.Leader {
@@ -110,15 +110,15 @@ func watchLeader(r *raft.Raft) (observations chan raft.Observation, unregister f
 // startTerm starts to lead. The returned function ends the term and waits for its end.
 func (r *Runtime) startTerm(ctx context.Context, current *raft.Raft) (stop func()) {
 	s := r.server.Load()
-	s.trans.trips.reset()
-	s.trans.commits.reset()
+	s.trans.heartbeats.reset()
+	s.trans.commitNotifier.reset()
 	ctx, cancel := context.WithCancel(ctx)
 	var parts sync.WaitGroup
 	parts.Go(func() { r.watchQuorum(ctx, s) })
 	parts.Go(func() {
 		r.cfg.Lead(ctx, &Term{
 			Elected: time.Now(), runtime: r, raft: current,
-			membershipLock: make(chan struct{}, 1), pendingChange: s.pendingChange, ended: ctx.Done(),
+			membershipLock: make(chan struct{}, 1), pendingConfigChange: s.pendingConfigChange, ended: ctx.Done(),
 		})
 	})
 	return func() {
@@ -133,7 +133,7 @@ func (t *Term) Barrier(ctx context.Context) bool {
 	for ctx.Err() == nil {
 		term := t.raft.CurrentTerm()
 		waiting, cancel := context.WithTimeout(ctx, barrierTimeout)
-		err := t.runtime.await(waiting, func() raft.Future { return t.raft.Barrier(barrierTimeout) })
+		err := t.runtime.awaitFuture(waiting, func() raft.Future { return t.raft.Barrier(barrierTimeout) })
 		cancel()
 		if err == nil && t.raft.CurrentTerm() == term && t.raft.State() == raft.Leader {
 			t.Number = term
@@ -143,15 +143,15 @@ func (t *Term) Barrier(ctx context.Context) bool {
 		if ctx.Err() == nil {
 			t.runtime.log.Warn("the barrier of a new term failed", "term", term, "error", err)
 		}
-		wait.Sleep(ctx, barrierRetry)
+		wait.Sleep(ctx, barrierRetryDelay)
 	}
 	return false
 }
 
-// notifyCommitted sends the present commit index to the followers.
+// notifyCommitted sends the current commit index to the followers.
 func (t *Term) notifyCommitted() {
 	index := t.raft.CommitIndex() // read before the term, so a later leader's index is never sent in an old term
-	t.runtime.server.Load().trans.commits.committed(t.raft.CurrentTerm(), index)
+	t.runtime.server.Load().trans.commitNotifier.recordCommitIndex(t.raft.CurrentTerm(), index)
 }
 
 // Start starts the goroutines that propose entries and confirm leadership. stamp returns the cluster time for each
@@ -170,14 +170,13 @@ func (t *Term) Start(ctx context.Context, stamp func() placement.Time) (waitEnd 
 	return parts.Wait
 }
 
-// Serve makes the term available for proposals and reads by all callers, until withdraw
-// is called.
+// Serve makes the term available for proposals and reads by all callers, until the returned function is called.
 func (t *Term) Serve() (withdraw func()) {
 	t.runtime.term.Store(t)
 	t.runtime.leaderNotifier.Notify()
 	return func() {
 		t.runtime.term.Store(nil)
-		t.runtime.lostLead.Store(&lostLead{t.Number, time.Now()})
+		t.runtime.lostLeadership.Store(&lostLeadership{t.Number, time.Now()})
 		t.runtime.leaderNotifier.Notify()
 	}
 }
@@ -217,11 +216,11 @@ func (t *Term) Lock(ctx context.Context) error {
 	if err := t.acquire(ctx, t.membershipLock); err != nil {
 		return err
 	}
-	if err := t.acquire(ctx, t.pendingChange); err != nil {
+	if err := t.acquire(ctx, t.pendingConfigChange); err != nil {
 		t.Unlock()
 		return err
 	}
-	<-t.pendingChange
+	<-t.pendingConfigChange
 	return nil
 }
 
@@ -247,55 +246,55 @@ func (t *Term) Servers() []raft.Server {
 // AddNonvoter adds a server, or updates its address. A voter stays a voter.
 func (t *Term) AddNonvoter(ctx context.Context, id raft.ServerID, address raft.ServerAddress) error {
 	return t.changeMembership(ctx, "add server", func() raft.Future {
-		return t.raft.AddNonvoter(id, address, 0, configTimeout)
+		return t.raft.AddNonvoter(id, address, 0, configChangeTimeout)
 	})
 }
 
 // ForgetAddress frees the address of a server for another one. The server stays a member, and
 // a voter stays a voter.
 func (t *Term) ForgetAddress(ctx context.Context, id raft.ServerID) error {
-	return t.AddNonvoter(ctx, id, noAddress(id))
+	return t.AddNonvoter(ctx, id, placeholderAddress(id))
 }
 
 // Promote makes a server a voter.
 func (t *Term) Promote(ctx context.Context, id raft.ServerID, address raft.ServerAddress) error {
-	if err := t.prepareVoter(ctx, raft.Server{ID: id, Address: address}); err != nil {
+	if err := t.prepareForPromotion(ctx, raft.Server{ID: id, Address: address}); err != nil {
 		return fmt.Errorf("set the heartbeat of %s before it votes: %w", address, err)
 	}
 	t.runtime.Hurry(string(id)) // the next commit may need the new voter
 	return t.changeMembership(ctx, "promote server", func() raft.Future {
-		return t.raft.AddVoter(id, address, 0, configTimeout)
+		return t.raft.AddVoter(id, address, 0, configChangeTimeout)
 	})
 }
 
 // Demote makes a voter a nonvoter.
 func (t *Term) Demote(ctx context.Context, id raft.ServerID) error {
 	return t.changeMembership(ctx, "demote server", func() raft.Future {
-		return t.raft.DemoteVoter(id, 0, configTimeout)
+		return t.raft.DemoteVoter(id, 0, configChangeTimeout)
 	})
 }
 
 // Remove removes a server from the configuration.
 func (t *Term) Remove(ctx context.Context, id raft.ServerID) error {
 	return t.changeMembership(ctx, "remove server", func() raft.Future {
-		return t.raft.RemoveServer(id, 0, configTimeout)
+		return t.raft.RemoveServer(id, 0, configChangeTimeout)
 	})
 }
 
 // changeMembership applies one change to the current raft configuration and waits until it is
 // committed. The caller must hold the lock.
 func (t *Term) changeMembership(ctx context.Context, what string, begin func() raft.Future) error {
-	ctx, cancel := context.WithTimeout(ctx, configTimeout)
+	ctx, cancel := context.WithTimeout(ctx, configChangeTimeout)
 	defer cancel()
-	if err := t.acquire(ctx, t.pendingChange); err != nil {
+	if err := t.acquire(ctx, t.pendingConfigChange); err != nil {
 		return err
 	}
 	if t.Deposed() { // even if this node leads again, another leader may have changed the configuration
-		<-t.pendingChange
+		<-t.pendingConfigChange
 		return t.runtime.NotLeader()
 	}
-	err := t.runtime.await(ctx, func() raft.Future {
-		defer func() { <-t.pendingChange }()
+	err := t.runtime.awaitFuture(ctx, func() raft.Future {
+		defer func() { <-t.pendingConfigChange }()
 		return resolvedFuture{begin().Error()}
 	})
 	if err != nil {

@@ -20,32 +20,33 @@ import (
 // leads, and append its own proposals as entries of that term. Entries with the same
 // index and term would then differ between servers, and raft would never notice.
 //
-// So raft takes no heartbeat while it writes entries or installs a snapshot, and a slow disk would cost
-// the leader its majority. If a heartbeat of the present leader has to wait, the transport answers it
-// (docs/internals/rules.md#s17). That changes nothing in raft, and proves nothing: see [verifier].
+// Without the fast path, raft cannot answer heartbeats while it writes entries or installs a snapshot, so slow
+// disks would cost the leader its majority. The transport therefore answers the current leader's heartbeats
+// while raft is busy (docs/internals/rules.md#s17). Such an answer does not change the follower's raft state,
+// and linearizable reads do not rely on it; see [leadershipVerifier].
 type serialTransport struct {
 	*raft.NetworkTransport
 	rpcs                chan raft.RPC             // requests for raft
 	raft                atomic.Pointer[raft.Raft] // nil until it is created
-	installing          atomic.Pointer[raft.InstallSnapshotRequest]
+	incomingSnapshot    atomic.Pointer[raft.InstallSnapshotRequest]
 	ownTimeout          time.Duration // this server's heartbeat timeout
-	repeating           sync.WaitGroup
-	trips               roundTrips
-	commits             commitNotifier
-	standbys            standbyLimiter
+	extraHeartbeats     sync.WaitGroup
+	heartbeats          heartbeatTracker
+	commitNotifier      commitNotifier
+	standbyLimiter      standbyLimiter
 	catchUps            catchup.Tracker
-	received            atomic.Int64                           // bytes of the snapshot that is being installed
+	snapshotReceived    atomic.Int64                           // bytes of the snapshot that is being installed
 	shouldDelayCampaign atomic.Pointer[func(term uint64) bool] // nil until raft is created
 	// generations is shared with the underlying [raftStreams].
-	generations *generations
-	// yieldedTerm is the last term that this leader has given up. It sends nothing more in that term.
-	yieldedTerm atomic.Uint64
+	generations *streamGenerations
+	// steppedDownTerm is the last term that this leader has given up. It sends nothing more in that term.
+	steppedDownTerm atomic.Uint64
 	// committedTimeout returns the heartbeat timeout in the state, which the followers use, or 0 if none is committed.
 	committedTimeout func() time.Duration
 	// hasDiverged is called with each request before raft gets it. If it returns true, the request is rejected.
 	hasDiverged func(*raft.AppendEntriesRequest) bool
-	// trim removes an already stored entry from a repeated request; see [skipStored].
-	trim func(*raft.AppendEntriesRequest)
+	// skipStoredEntry removes an already stored entry from a repeated request; see [skipStoredEntry].
+	skipStoredEntry func(*raft.AppendEntriesRequest)
 	// onLeaderCommit is called with the commit index in a leader's request, which may be beyond this node's log.
 	onLeaderCommit func(index uint64)
 	// onSnapshotStall closes the stream of a snapshot that has stopped arriving.
@@ -54,53 +55,54 @@ type serialTransport struct {
 	onHeartbeatTimeout func(instance string)
 	// onSendSnapshot is called when the transfer of a snapshot begins.
 	onSendSnapshot func(raft.ServerID, *raft.InstallSnapshotRequest)
-	once           sync.Once
+	closeOnce      sync.Once
 	closed         chan struct{}
 }
 
-// errEntriesRejected ends raft's attempt to send entries to a follower that has the
-// preceding entry but cannot take these. Otherwise raft would go further back in its log
-// and never send entries that are newer than the attempt. The follower may need those to
-// detect that it has diverged.
+// errEntriesRejected is returned to raft when a follower's log matches the previous entry, but the follower
+// still rejects the request. The error makes raft start over with its latest entries, which the follower may
+// need to detect that it has diverged. After a plain rejection, raft would only keep probing further back in
+// its log.
 var errEntriesRejected = errors.New("the follower has the preceding log entry but rejected the entries after it")
 
-// idleStreams is how many idle streams to a server stay open: one each for heartbeats, entries and commit notices.
-const idleStreams = 3
+// maxIdleStreams is how many idle streams to a server stay open: one each for heartbeats, entries and commit
+// notices.
+const maxIdleStreams = 3
 
 func newSerialTransport(trans *raft.NetworkTransport, heartbeat time.Duration) *serialTransport {
 	t := &serialTransport{
 		NetworkTransport: trans, rpcs: make(chan raft.RPC), closed: make(chan struct{}), ownTimeout: heartbeat,
 	}
-	t.generations = new(generations)
+	t.generations = new(streamGenerations)
 	t.committedTimeout = func() time.Duration { return 0 }
 	t.hasDiverged = func(*raft.AppendEntriesRequest) bool { return false }
 	t.onLeaderCommit, t.onSnapshotStall = func(uint64) {}, func() {}
-	t.trim = func(*raft.AppendEntriesRequest) {}
+	t.skipStoredEntry = func(*raft.AppendEntriesRequest) {}
 	t.onHeartbeatTimeout = func(string) {}
 	t.onSendSnapshot = func(raft.ServerID, *raft.InstallSnapshotRequest) {}
-	t.trips.reset()
-	t.commits.reset()
-	t.commits.send = t.sendCommitNotice
-	t.standbys = standbyLimiter{servers: map[raft.ServerID]*standbyLimit{}}
-	trans.SetHeartbeatHandler(t.heartbeat)
+	t.heartbeats.reset()
+	t.commitNotifier.reset()
+	t.commitNotifier.send = t.sendCommitNotice
+	t.standbyLimiter = standbyLimiter{servers: map[raft.ServerID]*standbyLimit{}}
+	trans.SetHeartbeatHandler(t.handleHeartbeat)
 	return t
 }
 
-// AppendEntries sends entries or a heartbeat. If sending entries fails, it tries again
-// after the next successful heartbeat: raft backs off after each failure and would leave
-// a server that is back without entries for up to 10 s.
+// AppendEntries sends entries or a heartbeat. If sending entries fails, it retries as soon as the server
+// answers a heartbeat. raft's own retries back off, so a server that has just recovered could wait up to 10 s
+// for its entries.
 func (t *serialTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	if yielded := t.yieldedTerm.Load(); yielded != 0 && yielded == args.Term {
-		return errYielded
+	if yielded := t.steppedDownTerm.Load(); yielded != 0 && yielded == args.Term {
+		return errSteppedDown
 	}
-	t.generations.invalidateOnce(id, args.Term)           // the election has renewed only the streams to voters
+	t.generations.invalidateOncePerTerm(id, args.Term)    // a new term must also redial the standbys
 	if args.PrevLogEntry == 0 && len(args.Entries) == 0 { // a heartbeat
 		return t.sendHeartbeat(id, to, args, resp)
 	}
 	for {
-		heard := t.trips.nextAnswer(id)
-		end := t.commits.begin(id, to, args)
-		endTurn := t.awaitTurn(id, args)
+		heard := t.heartbeats.nextAnswer(id)
+		end := t.commitNotifier.beginRequest(id, to, args)
+		endTurn := t.awaitBulkWindow(id, args)
 		began := time.Now()
 		err := t.NetworkTransport.AppendEntries(id, to, args, resp)
 		endTurn()
@@ -112,7 +114,7 @@ func (t *serialTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress,
 			t.catchUps.Appended(id, args, resp, time.Since(began), r.CommitIndex())
 		}
 		if err == nil && resp.Success {
-			t.throttle(id, args) // before end, which would allow a commit notice at once
+			t.throttle(id, args) // before end(), or a commit notice could bypass the limit
 		}
 		end(err == nil && resp.Success)
 		if err == nil || !t.awaitHeartbeat(id, args.Term, heard) {
@@ -121,18 +123,18 @@ func (t *serialTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress,
 	}
 }
 
-// interval returns the time between two heartbeats to a voter. It suits both the voter's timeout and this
-// leader's lease.
-func (t *serialTransport) interval() time.Duration {
+// heartbeatInterval returns the time between two heartbeats to a voter. It is derived from the shorter of the
+// voters' heartbeat timeout and this leader's own.
+func (t *serialTransport) heartbeatInterval() time.Duration {
 	return min(t.ownTimeout, cmp.Or(t.committedTimeout(), t.ownTimeout)) / tuning.HeartbeatsSent
 }
 
-// sendHeartbeat sends a heartbeat when it is due. If an idle stream has been reset, it
-// tries the next one and then a new one at once: the server may be fine.
+// sendHeartbeat sends a heartbeat when it is due. A quick failure may only mean that a pooled stream was reset,
+// so it retries at once, until it has also tried a new connection.
 func (t *serialTransport) sendHeartbeat(id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (err error) {
-	hurry := t.trips.nextAnswer(id) // no heartbeat is in flight, so this fires only on a promotion
-	interval := t.interval()
-	timer := time.NewTimer(t.trips.pause(id, interval))
+	hurry := t.heartbeats.nextAnswer(id) // no heartbeat is in flight, so this fires only on a promotion
+	interval := t.heartbeatInterval()
+	timer := time.NewTimer(t.heartbeats.scheduleNext(id, interval))
 	defer timer.Stop()
 	select {
 	case <-timer.C:
@@ -140,19 +142,19 @@ func (t *serialTransport) sendHeartbeat(id raft.ServerID, to raft.ServerAddress,
 	case <-t.closed:
 		return raft.ErrTransportShutdown
 	}
-	for range idleStreams + 1 {
+	for range maxIdleStreams + 1 {
 		began := time.Now()
 		err = t.NetworkTransport.AppendEntries(id, to, args, resp)
 		took := time.Since(began)
 		if err == nil {
-			if fastest, ok := t.trips.fastest(id); ok {
-				t.standbys.bulk.observeHeartbeat(began, took-fastest)
+			if fastest, ok := t.heartbeats.minRoundTrip(id); ok {
+				t.standbyLimiter.bulkWindow.observeHeartbeat(began, took-fastest)
 			}
-			t.trips.add(id, took)
+			t.heartbeats.recordAnswer(id, took)
 			t.catchUps.Heard(id)
 			t.repeatHeartbeat(id, to, *args, interval)
 		} else {
-			t.trips.recordMiss(id)
+			t.heartbeats.recordMiss(id)
 		}
 		if err != nil && took >= requestTimeout {
 			t.onHeartbeatTimeout(string(id))
@@ -164,20 +166,20 @@ func (t *serialTransport) sendHeartbeat(id raft.ServerID, to raft.ServerAddress,
 	return err
 }
 
-// raftHeartbeats is how many heartbeats raft sends within its own timeout, at least.
-const raftHeartbeats = 5
+// raftHeartbeatsPerTimeout is how many heartbeats raft sends within its own timeout, at least.
+const raftHeartbeatsPerTimeout = 5
 
 // repeatHeartbeat sends extra heartbeats until raft sends its next one. raft spaces heartbeats by the leader's own
 // timeout, so followers with a much shorter timeout would otherwise start an election in between.
 func (t *serialTransport) repeatHeartbeat(
 	id raft.ServerID, to raft.ServerAddress, args raft.AppendEntriesRequest, interval time.Duration,
 ) {
-	repeats := t.ownTimeout / raftHeartbeats / interval
+	repeats := t.ownTimeout / raftHeartbeatsPerTimeout / interval
 	if repeats == 0 {
 		return
 	}
-	next := t.trips.nextAnswer(id)
-	t.repeating.Go(func() {
+	next := t.heartbeats.nextAnswer(id)
+	t.extraHeartbeats.Go(func() {
 		for range repeats {
 			select {
 			case <-time.After(interval):
@@ -219,7 +221,7 @@ func (t *serialTransport) isLeaderOf(id raft.ServerID, term uint64) bool {
 	return r != nil && r.State() == raft.Leader && r.CurrentTerm() == term && slices.ContainsFunc(r.GetConfiguration().Configuration().Servers, func(s raft.Server) bool { return s.ID == id })
 }
 
-// EncodePeer returns the plain address: other nodes read it, and know nothing of [targets].
+// EncodePeer returns the plain address: other nodes read it, and know nothing of [addressProvider].
 func (*serialTransport) EncodePeer(_ raft.ServerID, address raft.ServerAddress) []byte {
 	return []byte(address)
 }
@@ -232,7 +234,7 @@ func (t *serialTransport) Consumer() <-chan raft.RPC { return t.rpcs }
 
 // Close ends run and closes the transport.
 func (t *serialTransport) Close() error {
-	t.once.Do(func() { close(t.closed) })
+	t.closeOnce.Do(func() { close(t.closed) })
 	return t.NetworkTransport.Close()
 }
 
@@ -255,14 +257,14 @@ func (t *serialTransport) forward(rpc raft.RPC) {
 			return
 		}
 		t.onLeaderCommit(a.LeaderCommitIndex)
-		t.trim(a)
+		t.skipStoredEntry(a)
 	}
 	snapshot, ok := rpc.Command.(*raft.InstallSnapshotRequest)
 	answer, answered := rpc.RespChan, make(chan raft.RPCResponse, 1)
 	if ok {
-		t.received.Store(0)
+		t.snapshotReceived.Store(0)
 		rpc.RespChan = answered
-		rpc.Reader = watchedReader{rpc.Reader, t.onSnapshotStall, &t.received}
+		rpc.Reader = stallDetectingReader{rpc.Reader, t.onSnapshotStall, &t.snapshotReceived}
 	}
 	select {
 	case t.rpcs <- rpc:
@@ -272,22 +274,22 @@ func (t *serialTransport) forward(rpc raft.RPC) {
 	if !ok {
 		return
 	}
-	t.installing.Store(snapshot)
+	t.incomingSnapshot.Store(snapshot)
 	select {
 	case a := <-answered:
-		t.installing.Store(nil)
+		t.incomingSnapshot.Store(nil)
 		answer <- a // does not block: the channel is buffered
 	case <-t.closed:
 	}
 }
 
-// busyAfter is how long an incoming heartbeat waits for raft before the transport answers it. It must be well
-// below the shortest lease of a leader.
-const busyAfter = tuning.Shortest / 10
+// raftBusyAfter is how long an incoming heartbeat waits for raft before the transport answers it. It must be
+// well below the shortest lease of a leader.
+const raftBusyAfter = tuning.Shortest / 10
 
-// heartbeat forwards a heartbeat to raft, or answers it while raft is busy.
-func (t *serialTransport) heartbeat(rpc raft.RPC) {
-	busy := time.NewTicker(busyAfter)
+// handleHeartbeat forwards a heartbeat to raft, or answers it while raft is busy.
+func (t *serialTransport) handleHeartbeat(rpc raft.RPC) {
+	busy := time.NewTicker(raftBusyAfter)
 	defer busy.Stop()
 	for {
 		select {
@@ -305,7 +307,7 @@ func (t *serialTransport) heartbeat(rpc raft.RPC) {
 	}
 }
 
-// isFromLeader reports whether raft knows the sender of a request as the leader of its present term.
+// isFromLeader reports whether raft knows the sender of a request as the leader of its current term.
 func (t *serialTransport) isFromLeader(request *raft.AppendEntriesRequest) bool {
 	r := t.raft.Load()
 	if r == nil || r.CurrentTerm() != request.Term {

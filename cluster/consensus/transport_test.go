@@ -7,8 +7,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// The transport may answer only the heartbeats of the present leader. That includes one whose snapshot reaches a
-// server that has begun to ask for pre-votes.
+// The transport may answer only the heartbeats of the current leader. That includes one whose snapshot reaches
+// a server that has begun to ask for pre-votes.
 func TestOnlyPresentLeaderIsAnswered(t *testing.T) {
 	withBareRaft(t, func(t *testing.T, r *bare) {
 		trans := new(serialTransport)

@@ -15,31 +15,31 @@ import (
 
 // Limits of the verifier.
 const (
-	readsMax      = 4096 // size of the queue
-	verifyTimeout = 2 * time.Second
+	queuedReadsMax = 4096 // size of the queue
+	verifyTimeout  = 2 * time.Second
 	// stragglerWait is how long unanswered calls may continue after a verification has ended. Canceling a call closes
 	// its stream, so the next call would need a new handshake.
 	stragglerWait = 50 * time.Millisecond
 )
 
-// verifier confirms that this node still leads before a linearizable read: a majority of
+// leadershipVerifier confirms that this node still leads before a linearizable read: a majority of
 // the voters, asked after the read began, must know no later term. A later leader would
 // have the votes of a majority, and a voter enters a term before it votes in it.
 //
 // raft's VerifyLeader is not enough. It counts every answer that arrives from now on,
 // even if the follower sent it earlier. A leader that was paused with a heartbeat in
 // flight would count that answer and wrongly believe that it still leads.
-type verifier struct {
-	voters     func() (others []raft.Server, self bool)
-	leads      func() bool
-	term       func(ctx context.Context, voter raft.Server) (uint64, error)
-	notLeader  func() error                    // returned to reads when this node does not lead
-	ownTerm    uint64                          // this leader's term
-	write      func(ctx context.Context) error // writes to this node's disk before it confirms; nil = not needed
-	batchDelay time.Duration                   // how long to collect more reads before asking the voters
-	queue      chan chan error
-	closed     chan struct{} // closed when the queue is no longer read
-	callSlots  sync.Map      // for each voter, a chan struct{} of size 1 that is held during a call
+type leadershipVerifier struct {
+	voters         func() (others []raft.Server, self bool)
+	isLeader       func() bool
+	fetchTerm      func(ctx context.Context, voter raft.Server) (uint64, error)
+	notLeaderError func() error                    // returned to reads when this node does not lead
+	ownTerm        uint64                          // this leader's term
+	writeOwnDisk   func(ctx context.Context) error // must succeed before this node counts itself; may be nil
+	batchDelay     time.Duration                   // how long to collect more reads before asking the voters
+	queue          chan chan error
+	closed         chan struct{} // closed when the queue is no longer read
+	callSlots      sync.Map      // for each voter, a chan struct{} of size 1 that is held during a call
 }
 
 // AnswerTerm answers a leader that verifies its leadership.
@@ -65,14 +65,14 @@ func (r *Runtime) AnswerTerm(ctx context.Context, _ transport.Identity, asked rp
 const leaseBatchDelay = 20 * time.Millisecond
 
 // newLeaseVerifier returns a verifier whose voters also write to their disks.
-func newLeaseVerifier(r *Runtime, raftServer *raft.Raft, term uint64) *verifier {
+func newLeaseVerifier(r *Runtime, raftServer *raft.Raft, term uint64) *leadershipVerifier {
 	v := newVerifier(r, raftServer, term)
-	v.batchDelay, v.write = leaseBatchDelay, r.cfg.CheckDisk
+	v.batchDelay, v.writeOwnDisk = leaseBatchDelay, r.cfg.CheckDisk
 	return v
 }
 
-func newVerifier(r *Runtime, raftServer *raft.Raft, term uint64) *verifier {
-	v := &verifier{
+func newVerifier(r *Runtime, raftServer *raft.Raft, term uint64) *leadershipVerifier {
+	v := &leadershipVerifier{
 		voters: func() (others []raft.Server, self bool) {
 			for _, s := range raftServer.GetConfiguration().Configuration().Servers {
 				switch {
@@ -85,14 +85,14 @@ func newVerifier(r *Runtime, raftServer *raft.Raft, term uint64) *verifier {
 			}
 			return others, self
 		},
-		leads:     func() bool { return raftServer.State() == raft.Leader && raftServer.CurrentTerm() == term },
-		notLeader: r.NotLeader,
-		ownTerm:   term,
-		queue:     make(chan chan error, readsMax), closed: make(chan struct{}),
+		isLeader:       func() bool { return raftServer.State() == raft.Leader && raftServer.CurrentTerm() == term },
+		notLeaderError: r.NotLeader,
+		ownTerm:        term,
+		queue:          make(chan chan error, queuedReadsMax), closed: make(chan struct{}),
 	}
 	caller := transport.NewCaller(r.cfg.Port)
-	v.term = func(ctx context.Context, voter raft.Server) (uint64, error) {
-		asked := rpc.TermRequest{Instance: string(voter.ID), Write: v.write != nil}
+	v.fetchTerm = func(ctx context.Context, voter raft.Server) (uint64, error) {
+		asked := rpc.TermRequest{Instance: string(voter.ID), Write: v.writeOwnDisk != nil}
 		answer, err := rpc.CallTargetOften[rpc.TermAnswer](ctx, caller, r.Target(asked.Instance), rpc.MethodTerm, asked)
 		return answer.Term, err
 	}
@@ -101,12 +101,12 @@ func newVerifier(r *Runtime, raftServer *raft.Raft, term uint64) *verifier {
 
 // confirm returns nil once a majority, asked after this call began, has confirmed that
 // this node leads.
-func (v *verifier) confirm(ctx context.Context) error {
+func (v *leadershipVerifier) confirm(ctx context.Context) error {
 	done := make(chan error, 1)
 	select {
 	case v.queue <- done:
 	case <-v.closed:
-		return v.notLeader()
+		return v.notLeaderError()
 	case <-ctx.Done():
 		return fmt.Errorf("cannot confirm leadership: %w", ctx.Err())
 	}
@@ -114,14 +114,14 @@ func (v *verifier) confirm(ctx context.Context) error {
 	case err := <-done:
 		return err
 	case <-v.closed:
-		return v.notLeader()
+		return v.notLeaderError()
 	case <-ctx.Done():
 		return fmt.Errorf("cannot confirm leadership: %w", ctx.Err())
 	}
 }
 
 // run handles reads until ctx ends. Reads that arrive while the voters are being asked share the next verification.
-func (v *verifier) run(ctx context.Context) {
+func (v *leadershipVerifier) run(ctx context.Context) {
 	var asking sync.WaitGroup
 	for {
 		var waiting []chan error
@@ -144,29 +144,29 @@ func (v *verifier) run(ctx context.Context) {
 				more = false
 			}
 		}
-		err := v.verify(ctx, &asking)
+		err := v.askMajority(ctx, &asking)
 		for _, one := range waiting {
 			one <- err
 		}
 	}
 }
 
-// verify asks all other voters and returns as soon as a majority has confirmed or can no
+// askMajority asks all other voters and returns as soon as a majority has confirmed or can no
 // longer do so. The remaining calls end soon after.
-func (v *verifier) verify(ctx context.Context, asking *sync.WaitGroup) error {
+func (v *leadershipVerifier) askMajority(ctx context.Context, asking *sync.WaitGroup) error {
 	calls, cancelCalls := context.WithTimeout(ctx, verifyTimeout)
 	defer func() { time.AfterFunc(stragglerWait, cancelCalls) }()
 	ctx, cancel := context.WithCancel(calls)
 	defer cancel()
 	others, self := v.voters()
-	if !v.leads() {
-		return v.notLeader()
+	if !v.isLeader() {
+		return v.notLeaderError()
 	}
 	agree, left := 0, len(others)
 	need := len(others)/2 + 1
 	if self {
 		need = (len(others)+1)/2 + 1
-		if v.write == nil {
+		if v.writeOwnDisk == nil {
 			agree = 1
 		} else {
 			left++
@@ -179,17 +179,17 @@ func (v *verifier) verify(ctx context.Context, asking *sync.WaitGroup) error {
 	answers := make(chan answer, len(others)+1)
 	for _, voter := range others {
 		asking.Go(func() {
-			term, err := v.ask(calls, ctx.Done(), voter)
+			term, err := v.askVoterTerm(calls, ctx.Done(), voter)
 			answers <- answer{term, err}
 		})
 	}
-	if self && v.write != nil {
-		asking.Go(func() { answers <- answer{v.ownTerm, v.write(ctx)} })
+	if self && v.writeOwnDisk != nil {
+		asking.Go(func() { answers <- answer{v.ownTerm, v.writeOwnDisk(ctx)} })
 	}
 	var failed error
 	for agree < need {
 		if agree+left < need {
-			return fmt.Errorf("%w; no majority of the voters confirms its leadership: %w", v.notLeader(), failed)
+			return fmt.Errorf("%w; no majority of the voters confirms its leadership: %w", v.notLeaderError(), failed)
 		}
 		a := <-answers
 		left--
@@ -197,7 +197,7 @@ func (v *verifier) verify(ctx context.Context, asking *sync.WaitGroup) error {
 		case a.err != nil:
 			failed = a.err
 		case a.term > v.ownTerm:
-			return v.notLeader()
+			return v.notLeaderError()
 		default:
 			agree++
 		}
@@ -205,15 +205,17 @@ func (v *verifier) verify(ctx context.Context, asking *sync.WaitGroup) error {
 	return nil
 }
 
-// ask returns a voter's current term. Only one call to each voter runs at a time, so ask first waits for the
-// previous call. It stops waiting when the channel over is closed.
-func (v *verifier) ask(ctx context.Context, over <-chan struct{}, voter raft.Server) (uint64, error) {
+// askVoterTerm returns a voter's current term. Only one call to each voter runs at a time, so ask first waits
+// for the previous call. It stops waiting when the given channel is closed.
+func (v *leadershipVerifier) askVoterTerm(
+	ctx context.Context, over <-chan struct{}, voter raft.Server,
+) (uint64, error) {
 	stored, _ := v.callSlots.LoadOrStore(voter.ID, make(chan struct{}, 1))
 	turn, _ := stored.(chan struct{})
 	select {
 	case turn <- struct{}{}:
 		defer func() { <-turn }()
-		return v.term(ctx, voter)
+		return v.fetchTerm(ctx, voter)
 	case <-over:
 		return 0, context.DeadlineExceeded
 	}

@@ -20,18 +20,20 @@ var errDenied = errors.New("denied")
 
 // prover returns the verifier of a leader in term 7 with the given number of other
 // voters, whose answers come from answer. stop ends it.
-func prover(t *testing.T, others int, self bool, answer func(ctx context.Context, id string) (uint64, error)) (p *verifier, stop func()) {
+func prover(
+	t *testing.T, others int, self bool, answer func(ctx context.Context, id string) (uint64, error),
+) (p *leadershipVerifier, stop func()) {
 	t.Helper()
 	var servers []raft.Server
 	for i := range others {
 		servers = append(servers, raft.Server{ID: raft.ServerID(strconv.Itoa(i))})
 	}
-	p = &verifier{
-		voters:    func() ([]raft.Server, bool) { return servers, self },
-		leads:     func() bool { return true },
-		term:      func(ctx context.Context, v raft.Server) (uint64, error) { return answer(ctx, string(v.ID)) },
-		notLeader: func() error { return errDenied },
-		ownTerm:   7, queue: make(chan chan error, readsMax), closed: make(chan struct{}),
+	p = &leadershipVerifier{
+		voters:         func() ([]raft.Server, bool) { return servers, self },
+		isLeader:       func() bool { return true },
+		fetchTerm:      func(ctx context.Context, v raft.Server) (uint64, error) { return answer(ctx, string(v.ID)) },
+		notLeaderError: func() error { return errDenied },
+		ownTerm:        7, queue: make(chan chan error, queuedReadsMax), closed: make(chan struct{}),
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})

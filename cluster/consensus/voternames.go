@@ -10,8 +10,8 @@ import (
 )
 
 // findVoterNames searches the unapplied log for the node ids of voters that the state does not list. After a
-// restart, raft applies no entry until there is a leader. But it is while there is no leader that the operator
-// needs to know which voters to start.
+// restart, raft applies no entry until there is a leader. Without these names, the status of a leaderless
+// cluster could not tell the operator which voters to start.
 func (r *Runtime) findVoterNames(ctx context.Context) {
 	names := map[string]placement.NodeID{}
 	unnamed := map[string]bool{}

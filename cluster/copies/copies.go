@@ -17,19 +17,19 @@ import (
 
 // Service provides a node's tasks and commits its reports.
 type Service struct {
-	node      placement.NodeID
-	port      *transport.Mux
-	consensus *consensus.Runtime
-	member    *membership.Member
-	last      tasksBasis // used by Tasks
-	sizes     *sizes
+	node           placement.NodeID
+	port           *transport.Mux
+	consensus      *consensus.Runtime
+	member         *membership.Member
+	lastTaskInputs taskInputs // used by Tasks
+	sizes          *copySizes
 }
 
 // New returns the service for a node.
 func New(node placement.NodeID, port *transport.Mux, consensus *consensus.Runtime, member *membership.Member) *Service {
 	return &Service{
 		node: node, port: port, consensus: consensus, member: member,
-		sizes: &sizes{reported: map[placement.ChainID]placement.ReportItem{}},
+		sizes: &copySizes{reported: map[placement.ChainID]placement.ReportItem{}},
 	}
 }
 
@@ -42,30 +42,31 @@ func (d *Service) propose(ctx context.Context, node placement.NodeID, reason str
 	return results[0], nil
 }
 
-// refusal returns the error for a refused operation, or nil.
-func refusal(r fsm.Result) error {
+// refusalError returns the error for a refused operation, or nil.
+func refusalError(r fsm.Result) error {
 	if r.OK() {
 		return nil
 	}
 	return &rpc.RefusedError{Code: r.Code, Detail: r.Detail}
 }
 
-// AwaitContent assigns holders to a chain without live copies; they wait for the content
-// that this node is receiving. It requires feature level 2.
+// AwaitContent asks the leader to assign holders to a chain that has no live copies. The holders then wait for
+// the content that this node is receiving. It requires feature level 2.
 func (d *Service) AwaitContent(ctx context.Context, chain placement.ChainID) error {
-	_, err := rpc.AskLeader(ctx, d.port, d.consensus, rpc.MethodAwait, rpc.AwaitRequest{Chain: chain, Node: d.node}, d.acceptAwait)
+	_, err := rpc.AskLeader(ctx, d.port, d.consensus, rpc.MethodAwait,
+		rpc.AwaitRequest{Chain: chain, Node: d.node}, d.commitAwaitContent)
 	return err
 }
 
 // AnswerAwait handles AwaitContent for another node. Only the leader can do this.
 func (d *Service) AnswerAwait(ctx context.Context, _ transport.Identity, req rpc.AwaitRequest) (struct{}, error) {
-	return d.acceptAwait(ctx, req)
+	return d.commitAwaitContent(ctx, req)
 }
 
-func (d *Service) acceptAwait(ctx context.Context, req rpc.AwaitRequest) (struct{}, error) {
+func (d *Service) commitAwaitContent(ctx context.Context, req rpc.AwaitRequest) (struct{}, error) {
 	result, err := d.propose(ctx, req.Node, "new content arrives", &fsm.AwaitContent{Chain: req.Chain})
 	if err == nil {
-		err = refusal(result)
+		err = refusalError(result)
 	}
 	return struct{}{}, err
 }

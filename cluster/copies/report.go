@@ -18,9 +18,9 @@ import (
 
 // Limits of the part of a report that goes into one log entry.
 const (
-	reportPartMax   = 1000
-	reportBytesMax  = fsm.BatchBytesMax / 2
-	reportItemBytes = 100 // maximum size of an item in addition to its texts
+	reportItemsMax     = 1000
+	reportBytesMax     = fsm.BatchBytesMax / 2
+	reportItemOverhead = 100 // maximum size of an item in addition to its texts
 )
 
 // sendInParts sends a report in parts that fit into one entry each, until one fails. The
@@ -28,7 +28,7 @@ const (
 func sendInParts(report placement.Report, send func(placement.Report) (fsm.Result, error)) (fsm.Result, error) {
 	var all fsm.Result
 	for {
-		part, at := report, partLen(report.Items)
+		part, at := report, itemsInNextPart(report.Items)
 		part.Items, report.Items = report.Items[:at], report.Items[at:]
 		if report.Inventory && len(report.Items) > 0 {
 			part.Until = part.Items[at-1].Chain
@@ -43,14 +43,14 @@ func sendInParts(report placement.Report, send func(placement.Report) (fsm.Resul
 	}
 }
 
-// partLen returns how many of the items fit into one part. Adjacent items of one chain
-// stay together, so that each part is complete for its chains.
-func partLen(items []placement.ReportItem) int {
+// itemsInNextPart returns how many of the items fit into one part. Adjacent items of one chain stay together,
+// so that each part is complete for its chains.
+func itemsInNextPart(items []placement.ReportItem) int {
 	at, bytes := 0, 0
 	for at < len(items) {
 		item := &items[at]
-		bytes += reportItemBytes + len(item.Chain) + len(item.SHA256) + len(item.Error)
-		full := at >= reportPartMax || bytes > reportBytesMax
+		bytes += reportItemOverhead + len(item.Chain) + len(item.SHA256) + len(item.Error)
+		full := at >= reportItemsMax || bytes > reportBytesMax
 		if full && at > 0 && items[at-1].Chain != item.Chain {
 			break
 		}
@@ -62,8 +62,8 @@ func partLen(items []placement.ReportItem) int {
 // leaderCallTimeout limits one call to the leader.
 const leaderCallTimeout = 10 * time.Second
 
-// report sends one part of a report to the leader.
-func (d *Service) report(ctx context.Context, part placement.Report) (fsm.Result, error) {
+// sendReportPart sends one part of a report to the leader.
+func (d *Service) sendReportPart(ctx context.Context, part placement.Report) (fsm.Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, leaderCallTimeout)
 	defer cancel()
 	if d.consensus.View().FeatureLevel < fsm.NoSpaceLevel { // older builds reject newer fields
@@ -72,9 +72,9 @@ func (d *Service) report(ctx context.Context, part placement.Report) (fsm.Result
 			part.Items[i].NoSpace = false
 		}
 	}
-	result, err := rpc.AskLeader(ctx, d.port, d.consensus, rpc.MethodReport, part, d.acceptReport)
+	result, err := rpc.AskLeader(ctx, d.port, d.consensus, rpc.MethodReport, part, d.commitReport)
 	if err == nil {
-		err = refusal(result)
+		err = refusalError(result)
 	}
 	return result, err
 }
@@ -96,7 +96,7 @@ func (d *Service) Relay(ctx context.Context, report placement.Report, timeout ti
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		for failures := 1; ; failures++ {
-			result, err := d.report(ctx, part)
+			result, err := d.sendReportPart(ctx, part)
 			if err == nil || isRefusal(err) {
 				return result, err
 			}
@@ -125,9 +125,9 @@ func unknownOutcome(err error) error {
 	return fmt.Errorf("%w: %w", consensus.ErrOutcomeUnknown, err)
 }
 
-// acceptReport commits a node's report. Only the leader can do this. The caller must
-// ensure that the report comes from that node.
-func (d *Service) acceptReport(ctx context.Context, report placement.Report) (fsm.Result, error) {
+// commitReport commits a node's report. Only the leader can do this. The caller must ensure that the report
+// comes from that node.
+func (d *Service) commitReport(ctx context.Context, report placement.Report) (fsm.Result, error) {
 	return d.propose(ctx, report.Node, "report", (*fsm.Report)(&report))
 }
 
@@ -136,5 +136,5 @@ func (d *Service) AnswerReport(ctx context.Context, peer transport.Identity, rep
 	if err := d.member.Authorize(peer, report.Node); err != nil {
 		return fsm.Result{}, err
 	}
-	return d.acceptReport(ctx, report)
+	return d.commitReport(ctx, report)
 }

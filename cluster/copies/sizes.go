@@ -14,17 +14,17 @@ import (
 )
 
 // The copy of a chain without content may grow all the time. Its size is committed only when it has changed by
-// 1/sizeStep, so a copy that doubles costs at most 36 items in the log, however often it is reported.
+// 1/sizeChangeDivisor, so a copy that doubles costs at most 36 items in the log, however often it is reported.
 const (
-	sizeStep  = 50
-	sizeEvery = 5 * time.Second // minimum time between two reports of SendSizes
+	sizeChangeDivisor = 50
+	sizeReportEvery   = 5 * time.Second // minimum time between two reports of SendSizes
 )
 
-// sizes remembers the sizes that were passed to ReportSize, for as long as their copies exist.
-type sizes struct {
-	added    wait.Notifier // notified when a chain is first reported
-	mu       sync.Mutex
-	reported map[placement.ChainID]placement.ReportItem
+// copySizes remembers the sizes that were passed to ReportSize, for as long as their copies exist.
+type copySizes struct {
+	chainAdded wait.Notifier // notified when a chain is first reported
+	mu         sync.Mutex
+	reported   map[placement.ChainID]placement.ReportItem
 	// noSpace is the NoSpace flag of the runner's last report. Reports of sizes must repeat it, or they would clear it.
 	noSpace atomic.Bool
 }
@@ -43,7 +43,7 @@ func (d *Service) ReportSize(chain placement.ChainID, bytes int64) {
 	}
 	d.sizes.mu.Unlock()
 	if !known {
-		d.sizes.added.Notify()
+		d.sizes.chainAdded.Notify()
 	}
 }
 
@@ -51,7 +51,7 @@ func (d *Service) ReportSize(chain placement.ChainID, bytes int64) {
 // time, so a report that fails is repeated.
 func (d *Service) SendSizes(ctx context.Context) error {
 	for ctx.Err() == nil {
-		added, view := d.sizes.added.Next(), d.consensus.View()
+		added, view := d.sizes.chainAdded.Next(), d.consensus.View()
 		items, idle := d.sizes.changedSizes(view, d.node)
 		if idle {
 			select {
@@ -64,7 +64,7 @@ func (d *Service) SendSizes(ctx context.Context) error {
 		if n := view.Node(d.node); len(items) > 0 && n != nil && n.Inventoried && n.Incarnation == d.member.Incarnation() {
 			d.sendSizes(ctx, placement.Report{Node: d.node, Lineage: view.Lineage, Incarnation: n.Incarnation, Revision: view.Revision, Items: items})
 		}
-		wait.Sleep(ctx, sizeEvery)
+		wait.Sleep(ctx, sizeReportEvery)
 	}
 	return nil
 }
@@ -74,20 +74,21 @@ func (d *Service) SendSizes(ctx context.Context) error {
 func (d *Service) sendSizes(ctx context.Context, r placement.Report) {
 	for again := true; again; again = r.NoSpace != d.sizes.noSpace.Load() {
 		r.NoSpace = d.sizes.noSpace.Load()
-		_, _ = sendInParts(r, func(part placement.Report) (fsm.Result, error) { return d.report(ctx, part) }) // see SendSizes
+		// The error is ignored, because SendSizes tries again later.
+		_, _ = sendInParts(r, func(part placement.Report) (fsm.Result, error) { return d.sendReportPart(ctx, part) })
 	}
 }
 
 // changedSizes returns the sizes that differ enough from the state to be committed, and forgets the copies that
-// are gone. idle means that no copy is left.
-func (s *sizes) changedSizes(v *fsm.View, node placement.NodeID) (items []placement.ReportItem, idle bool) {
+// are gone. The second result is true if no copy is left.
+func (s *copySizes) changedSizes(v *fsm.View, node placement.NodeID) (items []placement.ReportItem, idle bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for id, item := range s.reported {
 		switch h := holderWithoutContent(v, id, node); {
 		case h == nil || h.Epoch != item.Epoch:
 			delete(s.reported, id)
-		case h.Phase == placement.Ready && isNewSize(v, h, item.SizeBytes):
+		case h.Phase == placement.Ready && shouldCommitSize(v, h, item.SizeBytes):
 			items = append(items, item)
 		}
 	}
@@ -96,8 +97,8 @@ func (s *sizes) changedSizes(v *fsm.View, node placement.NodeID) (items []placem
 }
 
 // filterReport returns a runner's report with the sizes from ReportSize filled in, and without the items that
-// would only change the size of a copy a little. needless means that nothing worth sending is left.
-func (s *sizes) filterReport(v *fsm.View, r placement.Report) (rest placement.Report, needless bool) {
+// would only change the size of a copy a little. The second result is true if nothing worth sending is left.
+func (s *copySizes) filterReport(v *fsm.View, r placement.Report) (rest placement.Report, needless bool) {
 	s.noSpace.Store(r.NoSpace)
 	n := v.Node(r.Node)
 	if n == nil || n.Incarnation != r.Incarnation || v.Lineage != r.Lineage {
@@ -113,7 +114,8 @@ func (s *sizes) filterReport(v *fsm.View, r placement.Report) (rest placement.Re
 				item.SizeBytes = told.SizeBytes
 			}
 			h := holderWithoutContent(v, item.Chain, r.Node)
-			if !r.Inventory && h != nil && h.Epoch == item.Epoch && h.Phase == placement.Ready && !isNewSize(v, h, item.SizeBytes) {
+			if !r.Inventory && h != nil && h.Epoch == item.Epoch && h.Phase == placement.Ready &&
+				!shouldCommitSize(v, h, item.SizeBytes) {
 				continue
 			}
 		}
@@ -130,8 +132,8 @@ func holderWithoutContent(v *fsm.View, chain placement.ChainID, node placement.N
 	return nil
 }
 
-// isNewSize reports whether the size of a ready copy is worth a log entry.
-func isNewSize(v *fsm.View, h *placement.Holder, bytes int64) bool {
+// shouldCommitSize reports whether the size of a ready copy is worth a log entry.
+func shouldCommitSize(v *fsm.View, h *placement.Holder, bytes int64) bool {
 	change := max(bytes-h.SizeBytes, h.SizeBytes-bytes)
-	return v.FeatureLevel >= placement.GoalsLevel && bytes > 0 && change > h.SizeBytes/sizeStep
+	return v.FeatureLevel >= placement.GoalsLevel && bytes > 0 && change > h.SizeBytes/sizeChangeDivisor
 }

@@ -12,20 +12,20 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// tasksGap is the minimum time between two updates of a node's tasks, so that a busy log
-// does not make every node walk its copies for each entry.
-const tasksGap = 20 * time.Millisecond
+// taskUpdateMinGap is the minimum time between two updates of a node's tasks, so that a busy log does not make
+// every node walk its copies for each entry.
+const taskUpdateMinGap = 20 * time.Millisecond
 
-// tasksBasis records the inputs from which the node's tasks were last computed.
-type tasksBasis struct {
-	view   *fsm.View
-	own    placement.Incarnation
-	member bool // whether the state included this process
+// taskInputs records the inputs from which the node's tasks were last computed.
+type taskInputs struct {
+	view        *fsm.View
+	incarnation placement.Incarnation
+	registered  bool // whether the state included this process
 }
 
-// Tasks implements holder.State. It must not be called concurrently. After the first
-// call, it returns only changes if it can determine them. It also returns when this
-// process learns its incarnation, which may be later than the view does.
+// Tasks implements holder.State. It waits until this node's tasks change, or this process learns its
+// incarnation. The first call returns all tasks; later calls return only the changed ones where possible. Tasks
+// must not be called concurrently.
 func (d *Service) Tasks(ctx context.Context, after uint64) (placement.Tasks, error) {
 	for {
 		registered := d.member.Enrolled() // must come before reading the incarnation
@@ -40,7 +40,7 @@ func (d *Service) Tasks(ctx context.Context, after uint64) (placement.Tasks, err
 			return placement.Tasks{}, ctx.Err()
 		case <-registered:
 		case <-view.Next():
-			if !wait.Sleep(ctx, tasksGap) {
+			if !wait.Sleep(ctx, taskUpdateMinGap) {
 				return placement.Tasks{}, ctx.Err()
 			}
 		}
@@ -51,14 +51,15 @@ func (d *Service) Tasks(ctx context.Context, after uint64) (placement.Tasks, err
 // list is empty until the local view includes this process.
 func (d *Service) changedTasks(view *fsm.View, own placement.Incarnation, first bool) (placement.Tasks, bool) {
 	node := view.Node(d.node)
-	last, now := d.last, tasksBasis{view, own, own != 0 && node != nil && node.Incarnation == own}
-	d.last = now
-	all := first || last.view == nil || own != last.own || now.member != last.member || view.Lineage != last.view.Lineage
-	if !now.member {
+	last, now := d.lastTaskInputs, taskInputs{view, own, own != 0 && node != nil && node.Incarnation == own}
+	d.lastTaskInputs = now
+	all := first || last.view == nil || own != last.incarnation || now.registered != last.registered ||
+		view.Lineage != last.view.Lineage
+	if !now.registered {
 		return placement.Tasks{Index: view.Index, Revision: view.Revision, Lineage: view.Lineage}, all
 	}
 	if !all && view.Awaited(d.node) == last.view.Awaited(d.node) {
-		chains, self, known := changes(d.node, last.view, view)
+		chains, self, known := changedChains(d.node, last.view, view)
 		if known && !self && len(chains) == 0 {
 			return placement.Tasks{}, false
 		}
@@ -69,10 +70,10 @@ func (d *Service) changedTasks(view *fsm.View, own placement.Incarnation, first 
 	return view.Tasks(d.node), true
 }
 
-// changes returns the chains of a node whose tasks may differ between two views, and whether
-// something else that affects the node has changed. known is false if any of its chains may be
-// affected.
-func changes(node placement.NodeID, old, now *fsm.View) (chains []placement.ChainID, self, known bool) {
+// changedChains returns the node's chains whose tasks may differ between two views. The second result reports
+// another change that affects the node. The third is false if the changes cannot be narrowed down, and all
+// tasks must be recomputed.
+func changedChains(node placement.NodeID, old, now *fsm.View) (chains []placement.ChainID, self, known bool) {
 	if now.Revision == old.Revision {
 		return nil, false, true
 	}
@@ -93,7 +94,7 @@ func changes(node placement.NodeID, old, now *fsm.View) (chains []placement.Chai
 			self = self || id == node
 			if !sources[id] && !sameSource(old.Node(id), now.Node(id)) {
 				sources[id], self = true, true // the other node's state also affects copies that no chain lists
-				all = !addShared(found, now, node, id)
+				all = !addSharedChains(found, now, node, id)
 			}
 		case fsm.ChangeConfig:
 			all = true // settings, such as the grace period before a drop, affect all tasks
@@ -107,9 +108,10 @@ func changes(node placement.NodeID, old, now *fsm.View) (chains []placement.Chai
 	return slices.Sorted(maps.Keys(found)), self, true
 }
 
-// addShared adds to found the chains that both nodes hold. It gives up and returns false once found has more than
-// a quarter of the first node's chains, because listing all its tasks is then cheaper.
-func addShared(found map[placement.ChainID]bool, view *fsm.View, node, other placement.NodeID) bool {
+// addSharedChains adds the chains that both nodes hold to the given set. It gives up and returns false once the
+// set has more than a quarter of the first node's chains, because listing all of that node's tasks is then
+// cheaper.
+func addSharedChains(found map[placement.ChainID]bool, view *fsm.View, node, other placement.NodeID) bool {
 	own, ok := view.Held.Get(node)
 	theirs, theyHold := view.Held.Get(other)
 	if !ok || !theyHold {
@@ -155,6 +157,6 @@ func (d *Service) Report(ctx context.Context, r placement.Report) error {
 			}
 		}
 	}
-	_, err := sendInParts(r, func(part placement.Report) (fsm.Result, error) { return d.report(ctx, part) })
+	_, err := sendInParts(r, func(part placement.Report) (fsm.Result, error) { return d.sendReportPart(ctx, part) })
 	return err
 }

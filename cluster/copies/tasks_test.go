@@ -62,10 +62,10 @@ func TestChangeOfANodeConcernsSharedChains(t *testing.T) {
 			want = append(want, task.Chain)
 		}
 	}
-	if got, _, known := changes("n0", old, now); !known || len(want) != 2 || !slices.Equal(got, want) {
+	if got, _, known := changedChains("n0", old, now); !known || len(want) != 2 || !slices.Equal(got, want) {
 		t.Errorf("n0 gets new tasks for %v (known: %v), but those for %v have changed", got, known, want)
 	}
-	if _, _, known := changes("n1", old, now); known {
+	if _, _, known := changedChains("n1", old, now); known {
 		t.Error("the node itself does not get all its tasks")
 	}
 }

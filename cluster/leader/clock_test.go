@@ -21,7 +21,7 @@ func TestLeaderClock(t *testing.T) {
 		{time.Second, 105500 * time.Millisecond, time.Second},
 	} {
 		at += step.elapse
-		now, steady := c.readSteady()
+		now, steady := c.readWithLastPause()
 		if time.Duration(now) != step.want || now.Sub(steady) != step.steady {
 			t.Errorf("after %v more: got %v, steady for %v; want %v, %v",
 				step.elapse, time.Duration(now), now.Sub(steady), step.want, step.steady)

@@ -14,8 +14,8 @@ import (
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
-// reportConditions logs each node condition that the operations set or clear.
-func (t *leadership) reportConditions(ops []fsm.Op) {
+// logConditions logs each node condition that the operations set or clear.
+func (t *leadership) logConditions(ops []fsm.Op) {
 	for _, op := range ops {
 		switch c, ok := op.Body.(*fsm.SetCondition); {
 		case !ok:
@@ -27,9 +27,9 @@ func (t *leadership) reportConditions(ops []fsm.Op) {
 	}
 }
 
-// probeFailure describes for an operator why a probe of the node at addr failed. replied is true if the node was
-// reached, and answered with an error.
-func probeFailure(addr string, err error) (why string, replied bool) {
+// describeProbeFailure describes for an operator why a probe of the node at addr failed. replied is true if the
+// node was reached, and answered with an error.
+func describeProbeFailure(addr string, err error) (why string, replied bool) {
 	if answer, ok := errors.AsType[*transport.RPCError](err); ok {
 		return answer.Detail, true
 	}
@@ -39,12 +39,12 @@ func probeFailure(addr string, err error) (why string, replied bool) {
 	if addr == "" {
 		return "the leader knows no address of it", false
 	}
-	return fmt.Sprintf("the leader cannot reach it at %s: %s", addr, plainCause(addr, err)), false
+	return fmt.Sprintf("the leader cannot reach it at %s: %s", addr, describeNetworkError(addr, err)), false
 }
 
-// plainCause returns why a call to addr failed, without the address and the names of system calls. For errors that
-// can also occur while joining through a seed, it uses the wording of package seeds.
-func plainCause(addr string, err error) string {
+// describeNetworkError returns why a call to addr failed, without the address and the names of system calls.
+// For errors that can also occur while joining through a seed, it uses the wording of package seeds.
+func describeNetworkError(addr string, err error) string {
 	if errors.Is(err, syscall.ECONNREFUSED) {
 		answer, _ := seeds.Refused.Words()
 		return answer

@@ -31,7 +31,7 @@ func TestProbeFailureInPlainWords(t *testing.T) {
 		{&transport.Refused{Code: transport.CodeWrongClusterName, Detail: "another cluster"}, "another cluster"},
 		{transport.ErrWrongInstance, transport.ErrWrongInstance.Error()},
 	} {
-		why, replied := probeFailure(addr, fmt.Errorf("rpc probe: rpc stream to %s: %w", addr, c.err))
+		why, replied := describeProbeFailure(addr, fmt.Errorf("rpc probe: rpc stream to %s: %w", addr, c.err))
 		if want := "the leader cannot reach it at " + addr + ": " + c.want; why != want || replied {
 			t.Errorf("%v: got %q, replied %v; want %q", c.err, why, replied, want)
 		}

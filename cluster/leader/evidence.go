@@ -11,13 +11,14 @@ import (
 	"github.com/holdfast-cluster/holdfast/scheduler"
 )
 
-// evidence implements [reconcile.Evidence].
-type evidence struct{ *leadership }
+// nodeEvidence gives package reconcile what the leader observes outside the replicated state, such as gossip
+// and telemetry. It implements [reconcile.Evidence].
+type nodeEvidence struct{ *leadership }
 
-func (e evidence) Facts() placement.Facts     { return e.Config.Facts() }
-func (e evidence) CutOff(view *fsm.View) bool { return e.slowDetector.CutOff(view) }
+func (e nodeEvidence) Facts() placement.Facts     { return e.Config.Facts() }
+func (e nodeEvidence) CutOff(view *fsm.View) bool { return e.slowDetector.CutOff(view) }
 
-func (e evidence) Gossiping() map[string]bool {
+func (e nodeEvidence) Gossiping() map[string]bool {
 	alive := map[string]bool{}
 	for _, m := range e.Gossip.Members() {
 		if m.Alive {
@@ -27,22 +28,22 @@ func (e evidence) Gossiping() map[string]bool {
 	return alive
 }
 
-func (e evidence) Standings(view *placement.View) placement.Standings {
+func (e nodeEvidence) Standings(view *placement.View) placement.Standings {
 	if e.replicaStatus.Empty() {
 		return nil
 	}
 	return e.replicaStatus.In(view)
 }
 
-// Measured stores the loads of chains on a node, and returns the leader's term.
+// Measured records the per-chain loads that a node has measured, and returns the leader's term.
 func (l *Loop) Measured(node placement.NodeID, measured map[placement.ChainID]int64) (term uint64, err error) {
-	t := l.current.Load()
+	t := l.currentTerm.Load()
 	if t == nil {
 		return 0, errors.New("this node does not lead")
 	}
 	view := t.Consensus.View()
 	for id, load := range measured {
-		t.leader.Loads.Record(view, node, id, load)
+		t.reconciler.Loads.Record(view, node, id, load)
 	}
 	return t.term.Number, nil
 }
@@ -50,7 +51,7 @@ func (l *Loop) Measured(node placement.NodeID, measured map[placement.ChainID]in
 // Hear stores the status reports ("standings") that a node sends about its database replicas, and wakes the
 // leader's loop if they contain news.
 func (l *Loop) Hear(r standings.Request) (standings.Answer, error) {
-	t := l.current.Load()
+	t := l.currentTerm.Load()
 	if t == nil {
 		return standings.Answer{}, errors.New("this node does not lead")
 	}
@@ -66,14 +67,14 @@ func (l *Loop) Hear(r standings.Request) (standings.Answer, error) {
 
 // Standings returns the replicas' status reports that apply to the current state, or nil if this node does not lead.
 func (l *Loop) Standings() placement.Standings {
-	if t := l.current.Load(); t != nil {
+	if t := l.currentTerm.Load(); t != nil {
 		return t.replicaStatus.In(&t.Consensus.View().View)
 	}
 	return nil
 }
 
-// Input returns the current input of a scheduler pass over the view. Any node can use it
-// to compute what the leader would plan.
+// Input returns the scheduler's input for the given view, with the current telemetry, time and scorer. Any node
+// can use it to compute what the leader would plan.
 func (l *Loop) Input(view *fsm.View) scheduler.Input {
 	install := l.cfg.Registry.Installs()
 	in := scheduler.Input{
@@ -84,10 +85,10 @@ func (l *Loop) Input(view *fsm.View) scheduler.Input {
 	if guard.Needed(in.Scorer) {
 		in.Watch = &scoring.Watch{Install: install}
 	}
-	if t := l.current.Load(); t != nil {
+	if t := l.currentTerm.Load(); t != nil {
 		in.Now = max(t.clock.read(), view.Now)
-		in.Lag = t.leader.Lag(view, in.Now)
-		in.Unreplicated = t.leader.Unreplicated(view)
+		in.Lag = t.reconciler.Lag(view, in.Now)
+		in.Unreplicated = t.reconciler.Unreplicated(view)
 		in.Pools = t.poolManager.Facts
 	}
 	return in

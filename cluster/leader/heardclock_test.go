@@ -32,7 +32,7 @@ func TestHeardClock(t *testing.T) {
 		l := New(Config{Elapsed: func() time.Duration { return elapsed }})
 		l.HearClock(c.heard)
 		elapsed = time.Hour
-		if got := l.resumeTime(view); got != c.resumes*second {
+		if got := l.clockStartTime(view); got != c.resumes*second {
 			t.Errorf("%s: resumes at %v s, want %d", name, got.Seconds(), c.resumes)
 		}
 		if got := l.ClusterTime(view); got != c.shows*second {

@@ -27,11 +27,11 @@ import (
 
 // Timeouts and pauses of the leader's loop.
 const (
-	proposeTimeout = 10 * time.Second
-	proposeRetry   = 100 * time.Millisecond
-	roundGap       = 5 * time.Millisecond // minimum pause between two rounds; a busy log wakes the loop constantly
-	roundGapMax    = 50 * time.Millisecond
-	idleGapFactor  = 20 // an idle round is followed by a pause this many times as long, up to roundGapMax
+	proposeTimeout    = 10 * time.Second
+	proposeRetryDelay = 100 * time.Millisecond
+	roundPauseMin     = 5 * time.Millisecond // minimum pause between two rounds; a busy log wakes the loop constantly
+	roundPauseMax     = 50 * time.Millisecond
+	idlePauseFactor   = 20 // the pause after an idle round, as a multiple of the round's duration
 )
 
 // Consensus is the part of the raft runtime that the loop uses besides the term.
@@ -66,7 +66,7 @@ type Config struct {
 	Contact func(ctx context.Context, instance string, request rpc.ContactRequest) (rpc.ContactAnswer, error)
 	// Ping reports whether a node answers a gossip packet.
 	Ping func(ctx context.Context, node, address string) bool
-	// CheckService asks one node (from) to run the health check of the service on another (of). An error means that
+	// CheckService asks the first node to run the health check of the second node's service. An error means that
 	// the check did not run. If nil, services are not checked.
 	CheckService func(ctx context.Context, from, of *placement.Node, check string) (failure string, err error)
 	// Facts returns the telemetry of all nodes. While nothing changes, it returns the
@@ -80,16 +80,16 @@ type Config struct {
 
 // Loop does the leader's work in each term that this node wins. A node has one Loop for its whole life.
 type Loop struct {
-	cfg             Config
-	current         atomic.Pointer[leadership] // nil while this node does not lead
-	blindHandOverAt time.Time                  // when this node last handed over without knowing a healthy successor
-	heardClock      heardClock
-	scorerNamer     guard.Namer
+	cfg                  Config
+	currentTerm          atomic.Pointer[leadership] // nil while this node does not lead
+	lastResortHandOverAt time.Time                  // when this node last handed over without knowing a healthy successor
+	lastLeaderClock      lastLeaderClock
+	scorerNamer          guard.Namer
 
 	watchdog atomic.Pointer[watchdog] // the watchdog of the last term that this node has led
 
-	contacts    contacts
-	lastLedTerm uint64 // the last term that this node has led
+	leaderContacts leaderContacts
+	lastLedTerm    uint64 // the last term that this node has led
 }
 
 // New returns a loop. It starts nothing.
@@ -106,20 +106,20 @@ type raftTerm interface {
 type leadership struct {
 	*Config
 	term                 *consensus.Term
-	raft                 raftTerm // term again, as an interface that tests can replace
+	raft                 raftTerm // the same term, as an interface that tests can replace
 	clock                *clock
 	lineage              string // the state's lineage at the start of the term; sent with clock readings
-	leader               *reconcile.Leader
+	reconciler           *reconcile.Leader
 	slowDetector         *verdict.Examiner
 	voterPlanner         *verdict.Voters // guarded by the term's lock
-	observationsChanged  chan struct{}   // size 1: there are new observations
+	observationsChanged  chan struct{}   // size 1: a probe or a lease renewal needs a round
 	poolManager          leases.Steward
-	workersChanged       chan struct{} // size 1: another worker can get chains
+	workersChanged       chan struct{} // size 1: wakes runPools when chains may be granted
 	replicaStatus        standings.Table
 	replicaStatusChanged chan struct{} // size 1: a replica's status report has changed
 	watchdog             *watchdog
 	scorer               userScorer
-	ownerTimes           ownerTimes // used only by the goroutine that runs the rounds
+	ownerMetrics         ownerMetrics // used only by the goroutine that runs the rounds
 }
 
 // Lead leads one term, from the election to its end. The consensus runtime calls it.
@@ -135,23 +135,23 @@ func (l *Loop) Lead(ctx context.Context, term *consensus.Term) {
 	}
 	t := &leadership{
 		Config: &l.cfg, term: term, raft: term,
-		clock:                newClock(l.cfg.Elapsed, l.resumeTime(l.cfg.Consensus.View())),
+		clock:                newClock(l.cfg.Elapsed, l.clockStartTime(l.cfg.Consensus.View())),
 		observationsChanged:  make(chan struct{}, 1),
 		workersChanged:       make(chan struct{}, 1),
 		replicaStatusChanged: make(chan struct{}, 1),
 		watchdog:             new(watchdog),
 	}
 	t.poolManager = t.newPoolManager()
-	t.watchScorer()
+	t.initScorerGuard()
 	ctx, cancel := context.WithCancel(ctx)
 	defer term.Start(ctx, t.clock.read)()
 	defer cancel() // runs before the deferred wait above, which would otherwise block forever after a panic
 	if !t.commitFirstEntry(ctx) {
 		return
 	}
-	t.leader = t.newLeader()
-	t.slowDetector = t.newSlowDetector(&l.blindHandOverAt)
-	t.voterPlanner = t.newVoters()
+	t.reconciler = t.newReconciler()
+	t.slowDetector = t.newSlowDetector(&l.lastResortHandOverAt)
+	t.voterPlanner = t.newVoterPlanner()
 	if term.HadOneVoter() {
 		t.voterPlanner.ReturnToOne()
 	}
@@ -159,17 +159,17 @@ func (l *Loop) Lead(ctx context.Context, term *consensus.Term) {
 	t.Logger.Info("became leader", "term", term.Number, "after", time.Since(term.Elected),
 		"scorer", l.scorerNamer.Name(t.Registry))
 	l.watchdog.Store(t.watchdog)
-	l.current.Store(t)
+	l.currentTerm.Store(t)
 	withdraw := term.Serve()
 	var parts sync.WaitGroup
 	if t.Contact != nil && l.lastLedTerm != term.Number && t.Consensus.View().FeatureLevel >= fsm.OutageLevel {
-		parts.Go(func() { t.recordOutage(ctx, l.contacts.lastBeforeTerm(term.Number)) })
+		parts.Go(func() { t.recordOutage(ctx, l.leaderContacts.lastBeforeTerm(term.Number)) })
 	}
 	l.lastLedTerm = term.Number
-	parts.Go(func() { t.probe(ctx) })
+	parts.Go(func() { t.runProbes(ctx) })
 	parts.Go(func() { t.runPools(ctx) })
-	parts.Go(func() { t.planWithScores(ctx) })
-	parts.Go(func() { t.planWithoutScores(ctx) })
+	parts.Go(func() { t.planWithUserScorer(ctx) })
+	parts.Go(func() { t.planWithFallbackScorer(ctx) })
 	parts.Go(func() { t.checkServices(ctx) })
 	parts.Go(func() { t.reconcileVoters(ctx) })
 	parts.Go(func() { term.TuneHeartbeat(ctx) })
@@ -183,11 +183,11 @@ func (l *Loop) Lead(ctx context.Context, term *consensus.Term) {
 		parts.Wait()
 		close(ended)
 	}()
-	t.watch(ctx, ctx.Done())
+	t.runWatchdog(ctx, ctx.Done())
 	withdraw()
-	l.current.Store(nil)
+	l.currentTerm.Store(nil)
 	t.Logger.Info("no longer leader", "term", term.Number)
-	t.watch(ctx, ended)
+	t.runWatchdog(ctx, ended)
 }
 
 // commitFirstEntry commits the first entry of the term, which advances cluster time. In a new cluster, that entry
@@ -203,13 +203,13 @@ func (t *leadership) commitFirstEntry(ctx context.Context) bool {
 		if err == nil {
 			t.Logger.Warn("the first entry of a new term was refused", "term", t.term.Number, "results", results)
 		}
-		wait.Sleep(ctx, proposeRetry)
+		wait.Sleep(ctx, proposeRetryDelay)
 	}
 	return false
 }
 
-// propose commits one entry. All proposals of this package go through it. Unless ctx has ended, it logs a failure,
-// and uses the parameter what to describe the entry.
+// propose commits one entry. All proposals of this package go through it. A failure is logged with the given
+// description, unless ctx has ended.
 func (t *leadership) propose(ctx context.Context, what string, f consensus.Fence, ops ...fsm.Op) ([]fsm.Result, error) {
 	proposing, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
@@ -220,7 +220,7 @@ func (t *leadership) propose(ctx context.Context, what string, f consensus.Fence
 	return results, err
 }
 
-// operation returns an operation with the leader as its actor.
-func (t *leadership) operation(reason string, body fsm.Body) fsm.Op {
+// newOp returns an operation with the leader as its actor.
+func (t *leadership) newOp(reason string, body fsm.Body) fsm.Op {
 	return reconcile.Op(fsm.NodeActor(t.Node), reason, body)
 }

@@ -8,15 +8,15 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// ownerTimes feeds two metrics from the committed state: how long chains are without an owner, and how long
+// ownerMetrics feeds two metrics from the committed state: how long chains are without an owner, and how long
 // hand-overs take. It measures those that end during this term, and ignores the chains of pools.
-type ownerTimes struct {
+type ownerMetrics struct {
 	lastView       *fsm.View
 	handOverStarts map[placement.ChainID]placement.Time // when each unfinished hand-over was requested
 }
 
 // observe updates the metrics with the changes of owners since the last call.
-func (o *ownerTimes) observe(view *fsm.View, m *metrics.Metrics) {
+func (o *ownerMetrics) observe(view *fsm.View, m *metrics.Metrics) {
 	old := o.lastView
 	if o.lastView = view; old == nil {
 		o.handOverStarts = map[placement.ChainID]placement.Time{}

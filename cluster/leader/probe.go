@@ -15,9 +15,9 @@ import (
 const (
 	probeEvery   = time.Second
 	probeTimeout = verdict.ProbeTimeout
-	// behindMax is how many committed entries a server may lack when it is probed and
-	// still count as caught up.
-	behindMax = 256
+	// caughtUpMaxLag is how many committed entries a server may lack when it is probed and still count as caught
+	// up.
+	caughtUpMaxLag = 256
 )
 
 // prober probes all members, each about once a second.
@@ -29,8 +29,8 @@ type prober struct {
 	probing map[placement.NodeID]bool
 }
 
-// probe probes every member, including this node, until ctx ends.
-func (t *leadership) probe(ctx context.Context) {
+// runProbes probes every member, including this node, until ctx ends.
+func (t *leadership) runProbes(ctx context.Context) {
 	p := &prober{probe: t.probeNode, probing: map[placement.NodeID]bool{}}
 	for ctx.Err() == nil {
 		began := time.Now()
@@ -78,11 +78,11 @@ func (t *leadership) probeNode(ctx context.Context, n *placement.Node) {
 		return // the term has ended
 	}
 	if err == nil {
-		caughtUp := index+behindMax >= committed
-		t.leader.Probes.Succeeded(n, reconcile.Progress{Index: index, Answered: time.Now(), CaughtUp: caughtUp})
+		caughtUp := index+caughtUpMaxLag >= committed
+		t.reconciler.Probes.Succeeded(n, reconcile.Progress{Index: index, Answered: time.Now(), CaughtUp: caughtUp})
 	} else {
-		why, replied := probeFailure(t.Consensus.AddressOf(n.Instance), err)
-		counts := t.leader.Probes.Failed(n, began, why, !replied)
+		why, replied := describeProbeFailure(t.Consensus.AddressOf(n.Instance), err)
+		counts := t.reconciler.Probes.Failed(n, began, why, !replied)
 		if !counts {
 			return
 		}
@@ -90,7 +90,7 @@ func (t *leadership) probeNode(ctx context.Context, n *placement.Node) {
 	t.Metrics.Probe(err == nil)
 	// A repeated success of a healthy node changes nothing, so do not wake the loop. The leader's probe of itself
 	// does wake it, so that probing a healthy cluster causes one round instead of one per node.
-	if n.ID != t.Node && n.State == placement.NodeAlive && t.leader.Probes.Of(n).Successes > 1 {
+	if n.ID != t.Node && n.State == placement.NodeAlive && t.reconciler.Probes.Of(n).Successes > 1 {
 		return
 	}
 	select {
@@ -102,11 +102,11 @@ func (t *leadership) probeNode(ctx context.Context, n *placement.Node) {
 // Progress returns the last log index that a node has reported to the leader, and how
 // long ago. It is known only on the leader, once the node has answered a probe.
 func (l *Loop) Progress(node *placement.Node) (index uint64, ago time.Duration, known bool) {
-	t := l.current.Load()
+	t := l.currentTerm.Load()
 	if t == nil {
 		return 0, 0, false
 	}
-	seen := t.leader.Probes.Of(node)
+	seen := t.reconciler.Probes.Of(node)
 	if seen.Answered.IsZero() {
 		return 0, 0, false
 	}

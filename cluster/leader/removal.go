@@ -17,7 +17,7 @@ import (
 // refuses if the remaining voters would have no live majority. If the node is the leader, it transfers
 // leadership instead and returns a [*rpc.NotLeaderError]: the next leader must be asked.
 func (l *Loop) TakeVote(ctx context.Context, node *placement.Node) error {
-	t := l.current.Load()
+	t := l.currentTerm.Load()
 	if t == nil {
 		return &rpc.NotLeaderError{}
 	}
@@ -29,7 +29,7 @@ func (l *Loop) TakeVote(ctx context.Context, node *placement.Node) error {
 	if !slices.ContainsFunc(servers, func(s raft.Server) bool { return s.ID == id && s.Suffrage == raft.Voter }) {
 		return nil
 	}
-	if err := t.checkRemaining(node, servers); err != nil {
+	if err := t.checkRemainingVoters(node, servers); err != nil {
 		return err
 	}
 	if node.Instance == t.Consensus.Instance() {
@@ -45,8 +45,8 @@ func (l *Loop) TakeVote(ctx context.Context, node *placement.Node) error {
 	return nil
 }
 
-// checkRemaining refuses unless most of the other voters are alive and not in maintenance.
-func (t *leadership) checkRemaining(node *placement.Node, servers []raft.Server) error {
+// checkRemainingVoters refuses unless most of the other voters are alive and not in maintenance.
+func (t *leadership) checkRemainingVoters(node *placement.Node, servers []raft.Server) error {
 	nodes := consensus.NodesByInstance(t.Consensus.View())
 	others, up := 0, 0
 	for _, s := range servers {
@@ -68,7 +68,7 @@ func (t *leadership) checkRemaining(node *placement.Node, servers []raft.Server)
 
 // transferForRemoval makes another server the leader. It always returns an error.
 func (t *leadership) transferForRemoval(ctx context.Context, self *placement.Node) error {
-	to, ok := voters.Successor(t.newVoters().Input(t.Consensus.View(), t.servers(), t.clock.read()))
+	to, ok := voters.Successor(t.newVoterPlanner().Input(t.Consensus.View(), t.servers(), t.clock.read()))
 	switch {
 	case !ok && !t.hasProbedAll():
 		return &rpc.NotLeaderError{} // the caller tries again
@@ -79,10 +79,10 @@ func (t *leadership) transferForRemoval(ctx context.Context, self *placement.Nod
 	t.Logger.Info("transferring leadership", "instance", to.ID, "reason", "an operator removes this node")
 	var err error
 	if !to.Voter {
-		err = t.makeChange(ctx, voters.Change{Action: voters.Promote, ID: to.ID})
+		err = t.applyVoterChange(ctx, voters.Change{Action: voters.Promote, ID: to.ID})
 	}
 	if err == nil {
-		err = t.makeChange(ctx, voters.Change{Action: voters.Transfer, ID: to.ID})
+		err = t.applyVoterChange(ctx, voters.Change{Action: voters.Transfer, ID: to.ID})
 	}
 	if err != nil {
 		t.Logger.Warn("cannot transfer leadership", "instance", to.ID, "error", err)
@@ -90,11 +90,11 @@ func (t *leadership) transferForRemoval(ctx context.Context, self *placement.Nod
 	return &rpc.NotLeaderError{}
 }
 
-// hasProbedAll reports whether this leader has probed the present process of every live node.
+// hasProbedAll reports whether this leader has probed the current process of every live node.
 func (t *leadership) hasProbedAll() bool {
 	all := true
 	t.Consensus.View().Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
-		all = n.State != placement.NodeAlive || t.leader.Probes.Of(n).Seen
+		all = n.State != placement.NodeAlive || t.reconciler.Probes.Of(n).Seen
 		return all
 	})
 	return all

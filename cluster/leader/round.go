@@ -14,15 +14,15 @@ import (
 	"github.com/holdfast-cluster/holdfast/scheduler"
 )
 
-// newLeader returns the [reconcile.Leader] that decides about nodes and their chains in a new term.
-func (t *leadership) newLeader() *reconcile.Leader {
+// newReconciler returns the [reconcile.Leader] that decides about nodes and their chains in a new term.
+func (t *leadership) newReconciler() *reconcile.Leader {
 	planner := scheduler.NewPlanner()
 	return reconcile.New(reconcile.Config{
 		Node:     t.Node,
 		Term:     t.term.Number,
 		View:     t.Consensus.View,
-		Clock:    t.clock.readSteady,
-		Evidence: evidence{t},
+		Clock:    t.clock.readWithLastPause,
+		Evidence: nodeEvidence{t},
 		Registry: t.Registry,
 		Plan: func(in scheduler.Input, changes scheduler.Changes) scheduler.Plan {
 			return t.timedPlan(planner, in, changes)
@@ -43,7 +43,7 @@ func (t *leadership) timedPlan(p *scheduler.Planner, in scheduler.Input, changes
 // run is the leader's main loop: it runs a round and waits for a change, until ctx ends. After a round that had
 // nothing to do, it pauses longer, so that a busy log does not keep a processor occupied with useless rounds.
 func (t *leadership) run(ctx context.Context) {
-	defer t.watchdog.nodes.wait()
+	defer t.watchdog.mainLoop.markWaiting()
 	for first := true; ctx.Err() == nil; first = false {
 		view := t.Consensus.View()
 		began := time.Now()
@@ -52,11 +52,11 @@ func (t *leadership) run(ctx context.Context) {
 		if first && ctx.Err() == nil {
 			t.Metrics.FirstDecisionSeconds.Set(ended.Sub(t.term.Elected).Seconds())
 		}
-		urgent := t.await(ctx, view)
+		urgent := t.awaitWork(ctx, view)
 		vacated := t.Consensus.View().OwnedOn("").Len() > view.OwnedOn("").Len()
-		gap := roundGap
+		gap := roundPauseMin
 		if !busy && !urgent && !vacated {
-			gap = min(max(gap, idleGapFactor*ended.Sub(began)), roundGapMax)
+			gap = min(max(gap, idlePauseFactor*ended.Sub(began)), roundPauseMax)
 		}
 		wait.Sleep(ctx, gap-time.Since(ended))
 	}
@@ -65,9 +65,9 @@ func (t *leadership) run(ctx context.Context) {
 // runRound proposes the entries of one round, one at a time. It reports whether any entry had operations.
 func (t *leadership) runRound(ctx context.Context) (busy bool) {
 	for ctx.Err() == nil {
-		t.watchdog.nodes.step()
-		t.ownerTimes.observe(t.Consensus.View(), t.Metrics)
-		p := t.leader.Next()
+		t.watchdog.mainLoop.markProgress()
+		t.ownerMetrics.observe(t.Consensus.View(), t.Metrics)
+		p := t.reconciler.Next()
 		if p == nil {
 			break
 		}
@@ -77,10 +77,10 @@ func (t *leadership) runRound(ctx context.Context) (busy bool) {
 	return busy
 }
 
-// await waits until there may be something to reconcile: a newer state than view, a probe result, a change in
+// awaitWork waits until there may be something to reconcile: a newer state than view, a probe result, a change in
 // gossip or in a replica's status, or a timeout. It reports whether work is already waiting for the next round.
-func (t *leadership) await(ctx context.Context, view *fsm.View) (urgent bool) {
-	timeout := min(t.leader.Wake().Sub(t.clock.read()), clockStepMax/4)
+func (t *leadership) awaitWork(ctx context.Context, view *fsm.View) (urgent bool) {
+	timeout := min(t.reconciler.Wake().Sub(t.clock.read()), clockStepMax/4)
 	if timeout <= 0 {
 		return true
 	}
@@ -90,9 +90,9 @@ func (t *leadership) await(ctx context.Context, view *fsm.View) (urgent bool) {
 	case <-ctx.Done():
 	case <-view.Next():
 	case <-t.observationsChanged:
-		t.leader.Notify()
+		t.reconciler.Notify()
 	case <-t.Gossip.Changed():
-		t.leader.Notify()
+		t.reconciler.Notify()
 	case <-t.replicaStatusChanged:
 		return view.OwnedOn("").Len() > 0 // a vacant chain may get a primary
 	case <-timer.C:
@@ -103,11 +103,11 @@ func (t *leadership) await(ctx context.Context, view *fsm.View) (urgent bool) {
 // commit proposes one entry of a round, and records the outcome. It does not retry: after a failure, the next
 // round decides again.
 func (t *leadership) commit(ctx context.Context, p *reconcile.Proposal) {
-	t.reportNodes(p)
-	t.watchdog.nodes.wait()
+	t.logNodeChanges(p)
+	t.watchdog.mainLoop.markWaiting()
 	results, err := t.propose(ctx, "pass for nodes", consensus.Fence{Term: p.Term, ConfigAt: p.ConfigAt}, p.Ops...)
-	t.watchdog.nodes.step()
-	pause := t.leader.Settle(p, results, err)
+	t.watchdog.mainLoop.markProgress()
+	pause := t.reconciler.Settle(p, results, err)
 	switch {
 	case err == nil && pause:
 		t.Logger.Info("a change of primaries or members was refused",
@@ -117,17 +117,18 @@ func (t *leadership) commit(ctx context.Context, p *reconcile.Proposal) {
 		t.reportDecisions(p.Decisions, results)
 	}
 	if pause {
-		wait.Sleep(ctx, proposeRetry)
+		wait.Sleep(ctx, proposeRetryDelay)
 	}
 }
 
-// reportNodes logs the changes of node states in a proposal, with their evidence, and the leases that it expires.
-func (t *leadership) reportNodes(p *reconcile.Proposal) {
-	gossiping := sync.OnceValue(evidence{t}.Gossiping)
+// logNodeChanges logs the changes of node states in a proposal, with their evidence, and the leases that it
+// expires.
+func (t *leadership) logNodeChanges(p *reconcile.Proposal) {
+	gossiping := sync.OnceValue(nodeEvidence{t}.Gossiping)
 	for i := range p.Ops {
 		if o, ok := p.Ops[i].Body.(*fsm.Observe); ok {
 			n := p.View.Node(o.Node)
-			seen := t.leader.Probes.Of(n)
+			seen := t.reconciler.Probes.Of(n)
 			t.Logger.Info("observation", "member", n.ID, "was", n.State, "is", o.State,
 				"failures", seen.Failures, "gossips", gossiping()[n.Instance], "error", seen.Why)
 		}
@@ -137,7 +138,7 @@ func (t *leadership) reportNodes(p *reconcile.Proposal) {
 	}
 }
 
-// reportDecisions logs and counts each decision of the scheduler with its verdict.
+// reportDecisions logs and counts each decision of the scheduler, and whether the state machine accepted it.
 func (t *leadership) reportDecisions(decisions []placement.Decision, results []fsm.Result) {
 	for i, d := range decisions {
 		verdict := string(results[i].Code)

@@ -34,7 +34,7 @@ func TestPassLogsTimeout(t *testing.T) {
 				clock:    newClock(func() time.Duration { return 0 }, 0),
 				watchdog: new(watchdog),
 			}
-			term.leader = reconcile.New(reconcile.Config{Clock: term.clock.readSteady})
+			term.reconciler = reconcile.New(reconcile.Config{Clock: term.clock.readWithLastPause})
 			ctx, cancel := context.WithTimeout(t.Context(), lasts)
 			defer cancel()
 			term.commit(ctx, new(reconcile.Proposal))

@@ -15,31 +15,32 @@ import (
 	"github.com/holdfast-cluster/holdfast/scheduler"
 )
 
-// scoredPools has the goroutines of the pools that the scorer places (docs/internals/rules.md#w18). Each pool has
-// its own, so that a large one or a slow scorer delays neither renewals nor other pools.
+// scoredPools manages the goroutines of scored pools, whose owners are chosen by the scorer
+// (docs/internals/rules.md#w18). Each pool has its own goroutines, so that a large pool or a slow scorer delays
+// neither renewals nor other pools.
 type scoredPools struct {
-	running map[placement.PoolID]context.CancelFunc
-	all     sync.WaitGroup
+	cancelByPool map[placement.PoolID]context.CancelFunc
+	goroutines   sync.WaitGroup
 }
 
-// update starts the goroutines of each pool that the scorer places in view, and stops those of other pools. All
-// goroutines also stop when ctx ends.
+// update starts goroutines for each scored pool that has none yet, and stops those of pools that are no longer
+// scored. All goroutines also stop when ctx ends.
 func (s *scoredPools) update(ctx context.Context, t *leadership, view *fsm.View) {
-	for id, cancel := range s.running {
+	for id, cancel := range s.cancelByPool {
 		if !view.Pool(id).Policy().Scored {
 			cancel()
-			delete(s.running, id)
+			delete(s.cancelByPool, id)
 		}
 	}
 	if view.Pools == nil {
 		return
 	}
 	view.Pools.Ascend("", func(id placement.PoolID, p *placement.Pool) bool {
-		if p.Policy().Scored && s.running[id] == nil {
+		if p.Policy().Scored && s.cancelByPool[id] == nil {
 			ctx, cancel := context.WithCancel(ctx)
-			s.running[id] = cancel
-			s.all.Go(func() { t.chooseOwners(ctx, id) })
-			s.all.Go(func() { t.evict(ctx, id) })
+			s.cancelByPool[id] = cancel
+			s.goroutines.Go(func() { t.chooseOwners(ctx, id) })
+			s.goroutines.Go(func() { t.runPoolEvictions(ctx, id) })
 		}
 		return true
 	})
@@ -47,16 +48,16 @@ func (s *scoredPools) update(ctx context.Context, t *leadership, view *fsm.View)
 
 // chooseOwners lets the scorer choose the owners of a pool's chains until ctx ends.
 func (t *leadership) chooseOwners(ctx context.Context, pool placement.PoolID) {
-	g := guard.Guard{Log: &t.scorer.log, Registry: t.Registry}
+	g := guard.Guard{Log: &t.scorer.faultLog, Registry: t.Registry}
 	var last *scoring.Watch
 	within := func(limit time.Duration) leases.RunFunc {
 		return func(in scheduler.Input, work func(scheduler.Input)) {
-			in = t.withWatchedScorer(in)
+			in = t.withCurrentScorer(in)
 			if in.Watch != nil && last != nil && last.Install == in.Watch.Install && !last.Abandoned() {
-				in.Watch = last // with the same watch, the adviser can reuse its earlier work
+				in.Watch = last // a new scoring.Watch would invalidate cached placement work
 			}
 			last = in.Watch
-			_ = g.Run(ctx, in, guard.Patience{Total: limit}, work) // the guard records failures in t.scorer.log
+			_ = g.Run(ctx, in, guard.Patience{Total: limit}, work) // the guard records failures in faultLog
 		}
 	}
 	adviser := t.poolManager.NewAdviser(pool)
@@ -77,16 +78,16 @@ func (t *leadership) chooseOwners(ctx context.Context, pool placement.PoolID) {
 	}
 }
 
-// evict commits the evictions of a pool until ctx ends.
-func (t *leadership) evict(ctx context.Context, pool placement.PoolID) {
-	g := guard.Guard{Log: &t.scorer.log, Registry: t.Registry}
+// runPoolEvictions commits the evictions of a pool until ctx ends.
+func (t *leadership) runPoolEvictions(ctx context.Context, pool placement.PoolID) {
+	g := guard.Guard{Log: &t.scorer.faultLog, Registry: t.Registry}
 	evictor := t.poolManager.NewEvictor(pool)
 	evictor.Run = func(in scheduler.Input, work func(scheduler.Input)) {
-		if in = t.withWatchedScorer(in); in.Watch == nil {
+		if in = t.withCurrentScorer(in); in.Watch == nil {
 			work(in)
 			return
 		}
-		_ = g.Try(ctx, in, guard.Patience{Call: scorerCallTimeout}, work) // the guard records failures in t.scorer.log
+		_ = g.Try(ctx, in, guard.Patience{Call: scorerCallTimeout}, work) // the guard records failures in faultLog
 	}
 	for ctx.Err() == nil {
 		e := evictor.Plan(t.Registry.Installs())
@@ -94,16 +95,16 @@ func (t *leadership) evict(ctx context.Context, pool placement.PoolID) {
 		results, err := t.commitRound(ctx, "evictions in pool "+string(pool), fence, &e.Round)
 		t.reportDecisions(e.Decisions[:len(results)], results)
 		if err != nil {
-			t.awaitOutcome(ctx)
+			t.flushProposals(ctx)
 		}
 		wait.Sleep(ctx, e.Rest)
 	}
 }
 
-// awaitOutcome commits an empty entry, retrying until ctx ends. Once that entry is applied, every earlier proposal
-// has either been applied or never will be.
-func (t *leadership) awaitOutcome(ctx context.Context) {
-	for wait.Sleep(ctx, proposeRetry) {
+// flushProposals commits an empty entry, retrying until ctx ends. Once that entry is applied, every earlier
+// proposal has either been applied or never will be.
+func (t *leadership) flushProposals(ctx context.Context) {
+	for wait.Sleep(ctx, proposeRetryDelay) {
 		_, err := t.propose(ctx, "empty entry", consensus.Fence{Term: t.term.Number})
 		if err == nil {
 			return

@@ -20,19 +20,20 @@ import (
 // scorerCallTimeout is how long the leader waits for one call of the scorer before it asks again.
 const scorerCallTimeout = 10 * time.Second
 
-// userScorer is what a term knows about a user's scorer.
+// userScorer holds the faults and the cached scores of a user's scorer during one term.
 type userScorer struct {
-	log     guard.Log
-	guard   guard.Guard // supervises the scorer in the passes that place copies
-	holders scoring.Holders
+	faultLog     guard.Log
+	guard        guard.Guard // supervises the scorer in the passes that place copies
+	holderScores scoring.Holders
 }
 
-// watchScorer sets up the guard for a user's scorer, and sends the scorer's faults to the logger and the metrics.
-func (t *leadership) watchScorer() {
+// initScorerGuard sets up the guard for a user's scorer, and sends the scorer's faults to the logger and the
+// metrics.
+func (t *leadership) initScorerGuard() {
 	s := &t.scorer
-	s.guard.Log = &s.log
+	s.guard.Log = &s.faultLog
 	s.guard.Registry = t.Registry
-	s.log.Observe = func(f scoring.Fault, first bool) {
+	s.faultLog.Observe = func(f scoring.Fault, first bool) {
 		if t.Metrics.ScorerFaults != nil {
 			t.Metrics.ScorerFaults(f.Kind, f.Count)
 		}
@@ -45,13 +46,13 @@ func (t *leadership) watchScorer() {
 	}
 }
 
-// withWatchedScorer returns the input with the installed scorer. For a user's scorer, it adds a new
+// withCurrentScorer returns the input with the installed scorer. For a user's scorer, it adds a new
 // [scoring.Watch], which records the scorer's faults.
-func (t *leadership) withWatchedScorer(in scheduler.Input) scheduler.Input {
+func (t *leadership) withCurrentScorer(in scheduler.Input) scheduler.Input {
 	install := t.Registry.Installs() // read first, so that a new scorer is never blamed for its predecessor's calls
 	in.Scorer = t.Registry.Current()
 	if guard.Needed(in.Scorer) {
-		in.Watch = &scoring.Watch{Install: install, Repeats: true, Paused: t.scorer.log.Report(install).Paused}
+		in.Watch = &scoring.Watch{Install: install, Repeats: true, Paused: t.scorer.faultLog.Report(install).Paused}
 	}
 	return in
 }
@@ -59,7 +60,7 @@ func (t *leadership) withWatchedScorer(in scheduler.Input) scheduler.Input {
 // scorerReport returns what is wrong with the scorer.
 func (t *leadership) scorerReport() scoring.Report {
 	install := t.Registry.Installs()
-	r := t.scorer.log.Report(install)
+	r := t.scorer.faultLog.Report(install)
 	if late := t.scorer.guard.Trouble(install); late != nil {
 		r.Paused = late.Error()
 	}
@@ -68,26 +69,26 @@ func (t *leadership) scorerReport() scoring.Report {
 
 // ScorerReport returns what is wrong with the scorer. ok is false if this node does not lead.
 func (l *Loop) ScorerReport() (r scoring.Report, ok bool) {
-	if t := l.current.Load(); t != nil {
+	if t := l.currentTerm.Load(); t != nil {
 		return t.scorerReport(), true
 	}
 	return r, false
 }
 
-// planWithScores commits the plans of a user's scorer until ctx ends.
-func (t *leadership) planWithScores(ctx context.Context) {
+// planWithUserScorer commits the plans of a user's scorer until ctx ends.
+func (t *leadership) planWithUserScorer(ctx context.Context) {
 	planner := scheduler.NewPlanner()
-	progress := &t.watchdog.scored
-	progress.wait()
-	patience := guard.Patience{Call: scorerCallTimeout, Alive: progress.step}
+	progress := &t.watchdog.scorerLoop
+	progress.markWaiting()
+	patience := guard.Patience{Call: scorerCallTimeout, Alive: progress.markProgress}
 	active := func() bool { return guard.Needed(t.Registry.Current()) }
-	t.keepPlanning(ctx, active, func(in scheduler.Input, changes scheduler.Changes) scheduler.Plan {
+	t.runPlanningLoop(ctx, active, func(in scheduler.Input, changes scheduler.Changes) scheduler.Plan {
 		plan := scheduler.Plan{Next: in.Cursor}
 		again := true
-		if in = t.withWatchedScorer(in); in.Watch != nil {
+		if in = t.withCurrentScorer(in); in.Watch != nil {
 			in.Watch.Holders = map[placement.ChainID][]scoring.HolderScore{}
-			progress.step()
-			defer progress.wait()
+			progress.markProgress()
+			defer progress.markWaiting()
 			err := t.scorer.guard.Try(ctx, in, patience, func(in scheduler.Input) {
 				plan = t.timedPlan(planner, in, changes)
 				again = in.Scorer.Traits().Volatile
@@ -95,7 +96,7 @@ func (t *leadership) planWithScores(ctx context.Context) {
 			if err != nil {
 				planner = scheduler.NewPlanner() // a hung scorer call may still be using the old planner
 			} else {
-				t.scorer.holders.Remember(in.Watch, in.View)
+				t.scorer.holderScores.Remember(in.Watch, in.View)
 			}
 		}
 		if again {
@@ -105,9 +106,9 @@ func (t *leadership) planWithScores(ctx context.Context) {
 	})
 }
 
-// planWithoutScores takes over while a user's scorer does not answer in time. It plans with the built-in scorer,
-// so that repairs and drains continue. It runs until ctx ends.
-func (t *leadership) planWithoutScores(ctx context.Context) {
+// planWithFallbackScorer takes over while a user's scorer does not answer in time. It plans with the built-in
+// scorer, so that repairs and drains continue. It runs until ctx ends.
+func (t *leadership) planWithFallbackScorer(ctx context.Context) {
 	var planner *scheduler.Planner
 	var trouble error
 	active := func() bool {
@@ -117,21 +118,22 @@ func (t *leadership) planWithoutScores(ctx context.Context) {
 		}
 		return trouble != nil
 	}
-	t.keepPlanning(ctx, active, func(in scheduler.Input, changes scheduler.Changes) (plan scheduler.Plan) {
+	t.runPlanningLoop(ctx, active, func(in scheduler.Input, changes scheduler.Changes) (plan scheduler.Plan) {
 		if planner == nil {
 			planner = scheduler.NewPlanner()
 		}
-		if in = t.withWatchedScorer(in); in.Watch != nil {
+		if in = t.withCurrentScorer(in); in.Watch != nil {
 			t.scorer.guard.Without(ctx, in, trouble, func(in scheduler.Input) { plan = t.timedPlan(planner, in, changes) })
 		}
-		plan.Wake = reconcile.Earlier(plan.Wake, in.Now.Add(in.Config.TickInterval)) // retry: a hung Refuse may recover
+		plan.Wake = reconcile.Earlier(plan.Wake, in.Now.Add(in.Config.TickInterval)) // a hung scorer may recover
 		return plan
 	})
 }
 
-// keepPlanning calls the plan function and commits its decisions until ctx ends. It idles while active returns false.
-func (t *leadership) keepPlanning(ctx context.Context, active func() bool, plan reconcile.PlanFunc) {
-	planning := t.leader.NewPlanning(plan)
+// runPlanningLoop calls the plan function and commits its decisions until ctx ends. It idles while active()
+// returns false.
+func (t *leadership) runPlanningLoop(ctx context.Context, active func() bool, plan reconcile.PlanFunc) {
+	planning := t.reconciler.NewPlanning(plan)
 	for ctx.Err() == nil {
 		view := t.Consensus.View()
 		if !active() {
@@ -140,11 +142,11 @@ func (t *leadership) keepPlanning(ctx context.Context, active func() bool, plan 
 		}
 		began := time.Now()
 		p := planning.Next()
-		gap := roundGap
+		gap := roundPauseMin
 		if p != nil {
 			t.commitPlan(ctx, planning, p)
 		} else if !planning.More() {
-			gap = min(max(gap, idleGapFactor*time.Since(began)), roundGapMax)
+			gap = min(max(gap, idlePauseFactor*time.Since(began)), roundPauseMax)
 		}
 		wait.Sleep(ctx, gap)
 		if !planning.More() {
@@ -174,5 +176,5 @@ func (t *leadership) ownerScores(in scheduler.Input) (_ *placement.View, current
 	if !guard.Needed(in.Scorer) {
 		return scheduler.WithOwnerScores(in), true
 	}
-	return t.scorer.holders.View(in.View, t.Registry.Installs()), t.scorerReport().Paused == ""
+	return t.scorer.holderScores.View(in.View, t.Registry.Installs()), t.scorerReport().Paused == ""
 }

@@ -16,8 +16,8 @@ import (
 
 // Times and limits of the health checks of services.
 const (
-	serviceEvery   = time.Second
-	witnessTimeout = servicecheck.Timeout + time.Second
+	serviceCheckEvery = time.Second
+	witnessTimeout    = servicecheck.Timeout + time.Second
 )
 
 // checkServices periodically runs the health checks of the nodes' services, and commits the resulting node
@@ -26,9 +26,9 @@ func (t *leadership) checkServices(ctx context.Context) {
 	if t.CheckService == nil {
 		return
 	}
-	services := verdict.Services{Leader: t.Node, Leases: t.leader.Leases}
+	services := verdict.Services{Leader: t.Node, Leases: t.reconciler.Leases}
 	for ctx.Err() == nil {
-		due := beat.Next(ctx, serviceEvery)
+		due := beat.Next(ctx, serviceCheckEvery)
 		view := t.Consensus.View()
 		checks := services.Due(view)
 		t.runHealthChecks(ctx, view, checks)
@@ -36,8 +36,8 @@ func (t *leadership) checkServices(ctx context.Context) {
 			return // the checks have failed because the term has ended
 		}
 		ops := services.Judge(view, checks)
-		t.reportConditions(ops)
-		for part := range slices.Chunk(ops, fsm.BatchOpsMax) { // in few entries, so that plans see the results together
+		t.logConditions(ops)
+		for part := range slices.Chunk(ops, fsm.BatchOpsMax) { // batched, so that a plan sees the results together
 			_, _ = t.propose(ctx, "results of health checks", consensus.Fence{}, part...) // retried after the next checks
 		}
 		wait.Sleep(ctx, time.Until(due))
@@ -49,14 +49,14 @@ func (t *leadership) checkServices(ctx context.Context) {
 func (t *leadership) runHealthChecks(ctx context.Context, view *fsm.View, checks []verdict.Check) {
 	var all sync.WaitGroup
 	for _, c := range checks {
-		all.Go(func() { t.askWitnesses(ctx, view, c) })
+		all.Go(func() { t.runHealthCheck(ctx, view, c) })
 	}
 	all.Wait()
 }
 
-// askWitnesses runs one health check from all its witnesses at once. A witness is a node that calls the service on
-// the leader's behalf.
-func (t *leadership) askWitnesses(ctx context.Context, view *fsm.View, c verdict.Check) {
+// runHealthCheck runs one health check from all its witnesses at once. A witness is a node that calls the
+// service on the leader's behalf.
+func (t *leadership) runHealthCheck(ctx context.Context, view *fsm.View, c verdict.Check) {
 	ctx, cancel := context.WithTimeout(ctx, witnessTimeout)
 	defer cancel()
 	var all sync.WaitGroup

@@ -24,7 +24,7 @@ func (t *leadership) newSlowDetector(blindHandOverAt *time.Time) *verdict.Examin
 		Elected:     t.term.Elected,
 		Now:         time.Now,
 		Servers:     t.servers,
-		Probes:      t.leader.Probes,
+		Probes:      t.reconciler.Probes,
 		Lag:         t.Lag,
 		ReportEvery: links.Every,
 		Guessed:     blindHandOverAt,
@@ -33,13 +33,13 @@ func (t *leadership) newSlowDetector(blindHandOverAt *time.Time) *verdict.Examin
 
 // ReportLinks records a node's report of its failing network links. It does nothing unless this node leads.
 func (l *Loop) ReportLinks(instance string, faults rpc.LinkFaults) {
-	if t := l.current.Load(); t != nil {
+	if t := l.currentTerm.Load(); t != nil {
 		t.slowDetector.Report(instance, faults)
 	}
 }
 
 // detectSlowNodes sends the link probes and gossip pings that the slow-node detector asks for, and acts on the
-// detector's verdicts, until ctx ends.
+// detector's conclusions, until ctx ends.
 func (t *leadership) detectSlowNodes(ctx context.Context) {
 	var calls sync.WaitGroup
 	outcomes := make(chan func()) // results come back here, because only this goroutine may record them
@@ -74,7 +74,7 @@ func (t *leadership) detectSlowNodes(ctx context.Context) {
 					deliver(func() { p.Done(answered) })
 				})
 			}
-			t.applyVerdict(ctx, view, t.slowDetector.Judge(view), &calls)
+			t.actOnSlowNodes(ctx, view, t.slowDetector.Judge(view), &calls)
 		}
 	}
 }
@@ -84,11 +84,11 @@ func (t *leadership) detectSlowNodes(ctx context.Context) {
 func (t *leadership) probeLink(ctx context.Context, e verdict.Echo) verdict.Echoed {
 	ctx, cancel := context.WithTimeout(ctx, verdict.EchoTimeout)
 	defer cancel()
-	_, steady := t.clock.readSteady()
+	_, steady := t.clock.readWithLastPause()
 	began := time.Now()
 	answer, err := t.Echo(ctx, e.Instance, e.Request)
 	took := time.Since(began)
-	if _, after := t.clock.readSteady(); after != steady {
+	if _, after := t.clock.readWithLastPause(); after != steady {
 		return verdict.Echoed{}
 	}
 	if err != nil {
@@ -97,22 +97,22 @@ func (t *leadership) probeLink(ctx context.Context, e verdict.Echo) verdict.Echo
 	return verdict.Echoed{Answer: &answer, Took: took}
 }
 
-// applyVerdict commits the node conditions that the detector has found, and hands leadership over if this node
-// should not lead. Whatever fails is tried again with the next verdict.
-func (t *leadership) applyVerdict(ctx context.Context, view *fsm.View, v verdict.Verdict, calls *sync.WaitGroup) {
-	t.reportConditions(v.Ops)
-	if v.OwnDisk != "" && t.yield(ctx, view, v.OwnDisk, calls) {
+// actOnSlowNodes commits the node conditions that the detector has found, and hands leadership over if this
+// node should not lead. Failures are retried after the detector's next check.
+func (t *leadership) actOnSlowNodes(ctx context.Context, view *fsm.View, v verdict.Verdict, calls *sync.WaitGroup) {
+	t.logConditions(v.Ops)
+	if v.OwnDisk != "" && t.handOverIfUnfit(ctx, view, v.OwnDisk, calls) {
 		return
 	}
 	if len(v.Ops) > 0 {
 		_, _ = t.propose(ctx, "conditions of nodes", consensus.Fence{}, v.Ops...)
 	}
-	t.yield(ctx, view, v.OwnLink, calls) // after the commit, which may take long, so that the probe results are current
+	t.handOverIfUnfit(ctx, view, v.OwnLink, calls) // last, so that it sees the probes answered during the commit
 }
 
-// yield hands leadership over if the detector finds that this node should not lead. slow is why this node is slow,
-// or "". yield reports whether this node no longer leads.
-func (t *leadership) yield(ctx context.Context, view *fsm.View, slow string, calls *sync.WaitGroup) bool {
+// handOverIfUnfit hands leadership over if the slow-node detector finds that this node should not lead, and
+// reports whether the node no longer leads. The string argument says why this node is slow, or is empty.
+func (t *leadership) handOverIfUnfit(ctx context.Context, view *fsm.View, slow string, calls *sync.WaitGroup) bool {
 	h := t.slowDetector.HandOver(view, t.watchdog.whyStalled(), slow)
 	if h == nil {
 		return false

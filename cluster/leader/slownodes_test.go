@@ -38,11 +38,11 @@ func TestHandOverFollowsSlowCommit(t *testing.T) {
 			Servers: func() []verdict.Server { return nil },
 			Guessed: new(time.Time),
 		})
-		time.AfterFunc(proposeTimeout/2, func() { term.watchdog.nodes.add(stallAfter) })
+		time.AfterFunc(proposeTimeout/2, func() { term.watchdog.mainLoop.addElapsed(stallAfter) })
 		want := time.Now().Add(proposeTimeout)
 		view := fsm.New().View()
 		var calls sync.WaitGroup
-		term.applyVerdict(t.Context(), view, verdict.Verdict{Ops: []fsm.Op{{Body: new(fsm.SetCondition)}}}, &calls)
+		term.actOnSlowNodes(t.Context(), view, verdict.Verdict{Ops: []fsm.Op{{Body: new(fsm.SetCondition)}}}, &calls)
 		calls.Wait()
 		if !stuck.handedOver.Equal(want) {
 			t.Errorf("the lead was handed over at %v, want %v", stuck.handedOver, want)

@@ -14,12 +14,12 @@ import (
 
 // Times of the voter management.
 const (
-	votersEvery     = 500 * time.Millisecond
+	voterCheckEvery = 500 * time.Millisecond
 	transferTimeout = 5 * time.Second
 )
 
-func (t *leadership) newVoters() *verdict.Voters {
-	return verdict.NewVoters(t.Consensus.Instance(), t.Founders, t.leader.Probes)
+func (t *leadership) newVoterPlanner() *verdict.Voters {
+	return verdict.NewVoters(t.Consensus.Instance(), t.Founders, t.reconciler.Probes)
 }
 
 // reconcileVoters applies the voter plan to the raft configuration, one change at a time,
@@ -28,27 +28,27 @@ func (t *leadership) reconcileVoters(ctx context.Context) {
 	for ctx.Err() == nil {
 		again := false
 		if t.term.Lock(ctx) == nil {
-			again = t.makeNextChange(ctx)
-			t.raiseLevel(ctx)
+			again = t.makeNextVoterChange(ctx)
+			t.raiseFeatureLevel(ctx)
 			t.term.Unlock()
 		}
 		if !again {
-			beat.Wait(ctx, votersEvery)
+			beat.Wait(ctx, voterCheckEvery)
 		}
 	}
 }
 
-// makeNextChange makes the next change, if one is due, and reports whether it did.
-// The caller must hold the term's lock.
-func (t *leadership) makeNextChange(ctx context.Context) bool {
+// makeNextVoterChange makes the next planned change to the raft configuration, if there is one, and reports
+// whether it succeeded. The caller must hold the term's lock.
+func (t *leadership) makeNextVoterChange(ctx context.Context) bool {
 	change, ok := t.voterPlanner.Next(t.Consensus.View(), t.servers(), t.clock.read())
-	return ok && t.tryChange(ctx, change)
+	return ok && t.tryVoterChange(ctx, change)
 }
 
-// tryChange makes and logs a change, and reports whether it has succeeded.
-func (t *leadership) tryChange(ctx context.Context, change voters.Change) bool {
+// tryVoterChange makes and logs a change to the raft configuration, and reports whether it succeeded.
+func (t *leadership) tryVoterChange(ctx context.Context, change voters.Change) bool {
 	t.Logger.Info("changing the raft configuration", "action", change.Action, "instance", change.ID, "reason", change.Reason)
-	if err := t.makeChange(ctx, change); err != nil {
+	if err := t.applyVoterChange(ctx, change); err != nil {
 		if ctx.Err() == nil {
 			t.Logger.Warn("a change of the raft configuration failed", "action", change.Action, "instance", change.ID, "error", err)
 		}
@@ -58,7 +58,7 @@ func (t *leadership) tryChange(ctx context.Context, change voters.Change) bool {
 	return true
 }
 
-func (t *leadership) makeChange(ctx context.Context, c voters.Change) error {
+func (t *leadership) applyVoterChange(ctx context.Context, c voters.Change) error {
 	id := raft.ServerID(c.ID)
 	address := raft.ServerAddress(t.configuredAddress(id))
 	switch c.Action {

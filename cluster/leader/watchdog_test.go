@@ -10,14 +10,14 @@ import (
 // a round waits for a commit.
 func TestWatchCountsWorkingTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		lag := func() time.Duration { return 3 * starvedLag }
+		lag := func() time.Duration { return 3 * cpuStarvationLag }
 		term := &leadership{Config: &Config{Lag: lag}, watchdog: new(watchdog)}
-		go term.watch(t.Context(), t.Context().Done())
-		term.watchdog.nodes.wait()
-		term.watchdog.pools.wait()
-		term.watchdog.scored.wait()
+		go term.runWatchdog(t.Context(), t.Context().Done())
+		term.watchdog.mainLoop.markWaiting()
+		term.watchdog.poolLoop.markWaiting()
+		term.watchdog.scorerLoop.markWaiting()
 		time.Sleep(time.Hour) // of simulated time, as below; a round that waits never stalls
-		term.watchdog.nodes.step()
+		term.watchdog.mainLoop.markProgress()
 		time.Sleep(4*stallAfter - time.Second)
 		if why := term.watchdog.whyStalled(); why != "" {
 			t.Fatalf("too early: %s", why)

@@ -19,7 +19,7 @@ func (t *leadership) newPoolManager() leases.Steward {
 	return leases.New(leases.Config{
 		Actor:  fsm.NodeActor(t.Node),
 		View:   t.Consensus.View,
-		Clock:  t.clock.readSteady,
+		Clock:  t.clock.readWithLastPause,
 		Scorer: t.Registry.Current,
 		Yielding: func(cause placement.YieldCause) {
 			if t.Metrics.WorkerHandOver != nil {
@@ -33,7 +33,7 @@ func (t *leadership) newPoolManager() leases.Steward {
 // they change, and confirms leadership once for the whole batch (docs/internals/rules.md#w1). After an error, the
 // server sends the batch again.
 func (l *Loop) Sync(ctx context.Context, batch sessions.Batch) (sessions.Answer, error) {
-	t := l.current.Load()
+	t := l.currentTerm.Load()
 	if t == nil {
 		return sessions.Answer{}, errors.New("this node does not lead")
 	}
@@ -60,7 +60,7 @@ func (l *Loop) Sync(ctx context.Context, batch sessions.Batch) (sessions.Answer,
 			renewed++
 		}
 	}
-	count(t.Metrics.SessionsRenewed, renewed)
+	addToCounter(t.Metrics.SessionsRenewed, renewed)
 	return answer, nil
 }
 
@@ -90,37 +90,38 @@ func (t *leadership) commitRound(
 // runPools is the leader's loop for pools. It runs until ctx ends, on its own goroutine, so that pools and the
 // scheduler's passes do not delay each other.
 func (t *leadership) runPools(ctx context.Context) {
-	scored := scoredPools{running: map[placement.PoolID]context.CancelFunc{}}
-	defer t.watchdog.pools.wait()
+	scored := scoredPools{cancelByPool: map[placement.PoolID]context.CancelFunc{}}
+	defer t.watchdog.poolLoop.markWaiting()
 	for ctx.Err() == nil {
-		t.watchdog.pools.step()
+		t.watchdog.poolLoop.markProgress()
 		view := t.Consensus.View()
 		scored.update(ctx, t, view)
 		round, more := t.poolManager.Pass()
-		t.watchdog.pools.wait()
+		t.watchdog.poolLoop.markWaiting()
 		results, err := t.commitRound(ctx, "pass for pools", consensus.Fence{Term: t.term.Number}, round)
-		t.watchdog.pools.step()
+		t.watchdog.poolLoop.markProgress()
 		progress := t.poolManager.Settle(round, results)
-		t.reportPools(round.Ops, results)
+		t.reportPoolResults(round.Ops, results)
 		switch {
 		case err == nil && (progress || more):
 		case len(round.Ops) > 0:
-			wait.Sleep(ctx, proposeRetry)
+			wait.Sleep(ctx, proposeRetryDelay)
 		default:
-			t.watchdog.pools.wait()
-			t.awaitPools(ctx, view)
+			t.watchdog.poolLoop.markWaiting()
+			t.awaitPoolWork(ctx, view)
 		}
 	}
-	t.watchdog.pools.step() // count the wait below as a stall, so that a hung scorer cannot block the term's end
-	scored.all.Wait()
+	// Count the wait below as a stall, so that a hung scorer cannot block the term's end.
+	t.watchdog.poolLoop.markProgress()
+	scored.goroutines.Wait()
 }
 
-// awaitPools waits until the pool manager may have work. If there are no pools, it sets no timer.
-func (t *leadership) awaitPools(ctx context.Context, view *fsm.View) {
+// awaitPoolWork waits until the pool manager may have work. If there are no pools, it sets no timer.
+func (t *leadership) awaitPoolWork(ctx context.Context, view *fsm.View) {
 	var due <-chan time.Time
 	if !leases.Idle(view) {
-		wait.Sleep(ctx, roundGap)
-		timer := time.NewTimer(leases.PassEvery - roundGap)
+		wait.Sleep(ctx, roundPauseMin)
+		timer := time.NewTimer(leases.PassEvery - roundPauseMin)
 		defer timer.Stop()
 		due = timer.C
 	}
@@ -132,9 +133,9 @@ func (t *leadership) awaitPools(ctx context.Context, view *fsm.View) {
 	}
 }
 
-// reportPools logs and counts what a round for pools has committed. It logs totals; the history has the individual
-// chains and sessions.
-func (t *leadership) reportPools(ops []fsm.Op, results []fsm.Result) {
+// reportPoolResults logs and counts what a round for pools has committed. It logs totals; the history has the
+// individual chains and sessions.
+func (t *leadership) reportPoolResults(ops []fsm.Op, results []fsm.Result) {
 	expired, revoked := 0, 0
 	for i, result := range results {
 		if !result.OK() {
@@ -155,21 +156,21 @@ func (t *leadership) reportPools(ops []fsm.Op, results []fsm.Result) {
 				continue
 			}
 			t.Logger.Warn("brake engaged", "pool", body.Pool, "reason", ops[i].Reason, "chains_max", body.ChainsMax)
-			count(t.Metrics.Brakes, 1)
+			addToCounter(t.Metrics.Brakes, 1)
 		}
 	}
 	if expired > 0 {
 		t.Logger.Info("sessions of workers expired", "sessions", expired)
-		count(t.Metrics.SessionsExpired, expired)
+		addToCounter(t.Metrics.SessionsExpired, expired)
 	}
 	if revoked > 0 {
 		t.Logger.Warn("workers have not yielded within handover_timeout; their chains are revoked", "chains", revoked)
-		count(t.Metrics.ChainsRevoked, revoked)
+		addToCounter(t.Metrics.ChainsRevoked, revoked)
 	}
 }
 
-// count adds to a counter that may be nil.
-func count(c metrics.Counter, n int) {
+// addToCounter adds to a counter that may be nil.
+func addToCounter(c metrics.Counter, n int) {
 	if c != nil {
 		c.Add(float64(n))
 	}
@@ -177,7 +178,7 @@ func count(c metrics.Counter, n int) {
 
 // Workers returns what only the leader knows about workers. On other nodes, it returns the zero value.
 func (l *Loop) Workers() sessions.Status {
-	if t := l.current.Load(); t != nil {
+	if t := l.currentTerm.Load(); t != nil {
 		return t.poolManager.Status()
 	}
 	return sessions.Status{}
@@ -186,7 +187,7 @@ func (l *Loop) Workers() sessions.Status {
 // WhyPoolChain returns, in one sentence, why a chain of a pool is vacant, or why it stays with its owner. It
 // returns "" for other chains, and if this node does not lead.
 func (l *Loop) WhyPoolChain(chain placement.ChainID) string {
-	if t := l.current.Load(); t != nil {
+	if t := l.currentTerm.Load(); t != nil {
 		return t.poolManager.Why(chain)
 	}
 	return ""
@@ -195,7 +196,7 @@ func (l *Loop) WhyPoolChain(chain placement.ChainID) string {
 // SessionRenewed returns how long ago a worker last renewed its lease. ok is false if this node does not
 // lead, or has not renewed the session in this term.
 func (l *Loop) SessionRenewed(session placement.Incarnation) (ago time.Duration, ok bool) {
-	if t := l.current.Load(); t != nil {
+	if t := l.currentTerm.Load(); t != nil {
 		return t.poolManager.Renewed(session)
 	}
 	return 0, false

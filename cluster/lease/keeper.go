@@ -36,12 +36,12 @@ type Config struct {
 	ServiceCheck string
 }
 
-// Keeper keeps the lease of one process, and runs the service for what it owns.
+// Keeper renews the lease of one process, and runs the service for the chains that the process owns.
 type Keeper struct{ session *nodesession.Session }
 
 // New returns a keeper. It starts nothing.
 func New(cfg Config) *Keeper {
-	return &Keeper{session: nodesession.New(node{cfg}, cfg.Own, cfg.Awake, cfg.Logger)}
+	return &Keeper{session: nodesession.New(nodeAdapter{cfg}, cfg.Own, cfg.Awake, cfg.Logger)}
 }
 
 // Run renews the lease and runs the service until ctx ends. It then cancels all calls of Config.Own, and briefly
@@ -61,28 +61,28 @@ func (k *Keeper) Promise(chain placement.ChainID, token placement.Token, limit t
 	return k.session.Keeper.Promise(chain, token, limit)
 }
 
-// Stop releases all chains (docs/internals/rules.md#o8). Call it while Run is still running. It returns once the
-// leader knows and the service's callers have had time to learn of the release, or when ctx ends. Further calls
-// wait for the first one.
+// Stop releases all chains (docs/internals/rules.md#o8). Call it while Run is still running. It waits until the
+// leader knows of the release, and the service's clients have had time to notice it. It returns early if ctx
+// ends. Further calls wait for the first one.
 func (k *Keeper) Stop(ctx context.Context) { k.session.Keeper.Stop(ctx) }
 
-// node adapts a Config to the interface [nodesession.Node].
-type node struct{ cfg Config }
+// nodeAdapter adapts a Config to the interface [nodesession.Node].
+type nodeAdapter struct{ cfg Config }
 
-func (n node) View() *fsm.View                 { return n.cfg.View() }
-func (n node) Check(ctx context.Context) error { return n.cfg.Check(ctx) }
+func (n nodeAdapter) View() *fsm.View                 { return n.cfg.View() }
+func (n nodeAdapter) Check(ctx context.Context) error { return n.cfg.Check(ctx) }
 
-func (n node) Describe() rpc.LeaseRequest {
+func (n nodeAdapter) Describe() rpc.LeaseRequest {
 	return rpc.LeaseRequest{
 		Node: n.cfg.Node, Incarnation: n.cfg.Incarnation(), Check: n.cfg.ServiceCheck,
 		Down: n.cfg.Down != nil && n.cfg.Down(), Retiring: n.cfg.Retiring != nil && n.cfg.Retiring(),
 	}
 }
 
-func (n node) Renew(ctx context.Context, asked rpc.LeaseRequest) (rpc.LeaseAnswer, error) {
+func (n nodeAdapter) Renew(ctx context.Context, asked rpc.LeaseRequest) (rpc.LeaseAnswer, error) {
 	return n.cfg.Renew(ctx, asked)
 }
 
-func (n node) Release(ctx context.Context, items []fsm.Release) error {
+func (n nodeAdapter) Release(ctx context.Context, items []fsm.Release) error {
 	return n.cfg.Release(ctx, items)
 }

@@ -1,4 +1,4 @@
 package lessor
 
 // EndOf returns when a lease ends.
-var EndOf = (*Leases).expiry
+var EndOf = (*Leases).expiryTime

@@ -14,10 +14,10 @@ import (
 // Config is what the rules need from the leader. All fields are required.
 type Config struct {
 	View func() *fsm.View // the newest state
-	// Clock returns the cluster time as now. steady is the cluster time at which the leader's clock started, or last
-	// skipped a pause of the process (docs/internals/rules.md#s13).
+	// Clock returns the current cluster time, and the cluster time since which the leader's clock has run without
+	// a pause of the process (docs/internals/rules.md#s13).
 	Clock func() (now, steady placement.Time)
-	// Unreachable reports whether the leader itself cannot reach the present process of a node.
+	// Unreachable reports whether the leader itself cannot reach the current process of a node.
 	Unreachable func(*placement.Node) bool
 }
 
@@ -27,22 +27,22 @@ type Leases struct {
 
 	mu        sync.Mutex
 	renewedAt map[placement.Incarnation]placement.Time // arrival of the last renewal
-	// answered is when each process's last confirmed renewal arrived. A process that is missing here has received no
-	// lease in this term, and must not get chains.
-	answered    map[placement.Incarnation]placement.Time
-	stopping    map[placement.Incarnation]bool // processes that are shutting down, and get no more chains
-	lastRenewal map[placement.NodeID]Renewal
-	// blocked counts, for each process, the proposals about it whose outcome is not known yet. Such a process cannot
-	// renew. Suppose that the leader proposes to expire n1's lease, and then accepts a renewal from n1. When the
-	// entry commits, n1's chains go to n2, while n1 believes that it still owns them.
-	blocked map[placement.Incarnation]int
-	// undecided lists the blocked processes whose proposal may still be committed. The outcome is known once that
+	// confirmedRenewalAt is when each process's last confirmed renewal arrived. A process that is missing here has
+	// received no lease in this term, and must not get chains.
+	confirmedRenewalAt map[placement.Incarnation]placement.Time
+	stopping           map[placement.Incarnation]bool // processes that are shutting down, and get no more chains
+	lastRenewal        map[placement.NodeID]Renewal
+	// blockingProposals counts, for each process, the proposals about it whose outcome is not known yet. Such a
+	// process cannot renew. Suppose that the leader proposes to expire n1's lease, and then accepts a renewal from
+	// n1. When the entry commits, n1's chains go to n2, while n1 believes that it still owns them.
+	blockingProposals map[placement.Incarnation]int
+	// awaitingOutcome lists the blocked processes whose proposal may still be committed. The outcome is known once that
 	// proposal or any later one succeeds.
-	undecided []placement.Incarnation
+	awaitingOutcome []placement.Incarnation
 
-	ttl      time.Duration        // the shortened lease length, while longer leases may still run; otherwise 0
-	config   placement.Generation // generation of the configuration in which ttl was read
-	ttlSince placement.Time       // when this leader first saw ttl and config
+	shortenedTTL     time.Duration        // the shortened lease length, while longer leases may still run; otherwise 0
+	configGeneration placement.Generation // the configuration that shortenedTTL was read from
+	shortenedAt      placement.Time       // when this leader first saw that length and configuration
 }
 
 // Renewal is a request of a process to renew its lease.
@@ -66,8 +66,8 @@ type Expiry struct {
 func New(cfg Config) *Leases {
 	return &Leases{
 		cfg:       cfg,
-		renewedAt: map[placement.Incarnation]placement.Time{}, answered: map[placement.Incarnation]placement.Time{},
-		stopping: map[placement.Incarnation]bool{}, blocked: map[placement.Incarnation]int{},
+		renewedAt: map[placement.Incarnation]placement.Time{}, confirmedRenewalAt: map[placement.Incarnation]placement.Time{},
+		stopping: map[placement.Incarnation]bool{}, blockingProposals: map[placement.Incarnation]int{},
 		lastRenewal: map[placement.NodeID]Renewal{},
 	}
 }
@@ -78,8 +78,8 @@ func (l *Leases) Block(processes ...placement.Incarnation) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, p := range processes {
-		l.blocked[p]++
-		l.undecided = append(l.undecided, p)
+		l.blockingProposals[p]++
+		l.awaitingOutcome = append(l.awaitingOutcome, p)
 	}
 }
 
@@ -88,23 +88,23 @@ func (l *Leases) Block(processes ...placement.Incarnation) {
 func (l *Leases) TakeUndecided() []placement.Incarnation {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	list := l.undecided
-	l.undecided = nil
+	list := l.awaitingOutcome
+	l.awaitingOutcome = nil
 	return list
 }
 
-// Decide unblocks the processes if decided is true, which means that the outcome of their proposals is known.
-// Otherwise they stay blocked, and [Leases.TakeUndecided] returns them again.
+// Decide reports back after a proposal. If the proposal's outcome is known (decided is true), the processes are
+// unblocked. Otherwise they stay blocked, and [Leases.TakeUndecided] returns them again.
 func (l *Leases) Decide(processes []placement.Incarnation, decided bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !decided {
-		l.undecided = append(l.undecided, processes...)
+		l.awaitingOutcome = append(l.awaitingOutcome, processes...)
 		return
 	}
 	for _, p := range processes {
-		if l.blocked[p]--; l.blocked[p] <= 0 {
-			delete(l.blocked, p)
+		if l.blockingProposals[p]--; l.blockingProposals[p] <= 0 {
+			delete(l.blockingProposals, p)
 		}
 	}
 }
@@ -113,12 +113,12 @@ func (l *Leases) Decide(processes []placement.Incarnation, decided bool) {
 func (l *Leases) HasUndecided() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return len(l.undecided) > 0
+	return len(l.awaitingOutcome) > 0
 }
 
-// Record notes the arrival of a renewal, or refuses it. It returns the lease length at the time of arrival, which
-// the caller must use in its answer. If the length is raised while the caller confirms its leadership, the leader
-// may already have expired this lease by the shorter length.
+// Record notes the arrival of a renewal, or refuses it. It returns the lease length at the time of arrival. The
+// caller must answer with that length, even if the setting is raised meanwhile, because the leader may already
+// have expired the lease by the shorter length.
 func (l *Leases) Record(asked Renewal) (time.Duration, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -128,7 +128,7 @@ func (l *Leases) Record(asked Renewal) (time.Duration, error) {
 	switch {
 	case n == nil || n.Incarnation != asked.Incarnation:
 		return 0, fmt.Errorf("no lease: process %d is not the present one of node %s", asked.Incarnation, asked.Node)
-	case n.State != placement.NodeAlive || l.blocked[asked.Incarnation] > 0:
+	case n.State != placement.NodeAlive || l.blockingProposals[asked.Incarnation] > 0:
 		return 0, fmt.Errorf("no lease: node %s is not alive, or about to be judged", asked.Node)
 	case asked.Stopping:
 		l.stopping[asked.Incarnation] = true
@@ -141,7 +141,7 @@ func (l *Leases) Record(asked Renewal) (time.Duration, error) {
 func (l *Leases) Confirm(process placement.Incarnation, arrived placement.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.answered[process] = max(l.answered[process], arrived)
+	l.confirmedRenewalAt[process] = max(l.confirmedRenewalAt[process], arrived)
 }
 
 // MayGrant reports whether a node's current process may become the owner of a chain: it has more than half of its
@@ -149,12 +149,12 @@ func (l *Leases) Confirm(process placement.Incarnation, arrived placement.Time) 
 func (l *Leases) MayGrant(n *placement.Node, now placement.Time, ttl time.Duration) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	at, ok := l.answered[n.Incarnation]
-	return ok && now.Sub(at) < ttl/2 && l.blocked[n.Incarnation] == 0 &&
+	at, ok := l.confirmedRenewalAt[n.Incarnation]
+	return ok && now.Sub(at) < ttl/2 && l.blockingProposals[n.Incarnation] == 0 &&
 		!l.stopping[n.Incarnation] && !l.lastRenewal[n.ID].Retiring
 }
 
-// Last returns the last renewal of the present process of a node, or the zero value.
+// Last returns the last renewal of the current process of a node, or the zero value.
 func (l *Leases) Last(n *placement.Node) Renewal {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -178,16 +178,16 @@ func (l *Leases) Stopping() map[placement.Incarnation]bool {
 }
 
 // Supersede blocks the renewals of a process, before a newer process of its node is registered. Afterwards the
-// caller must call decided, with true if the outcome of that proposal is known.
+// caller must call the returned function, with true if the outcome of that proposal is known.
 func (l *Leases) Supersede(process placement.Incarnation) (decided func(bool)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.blocked[process]++
+	l.blockingProposals[process]++
 	return func(known bool) { l.Decide([]placement.Incarnation{process}, known) }
 }
 
-// Expire returns up to limit leases that have ended, and blocks their processes. The caller
-// proposes to free what they own.
+// Expire returns the leases that have ended, at most the given number, and blocks their renewal. The caller
+// must then propose to take the chains from those processes.
 func (l *Leases) Expire(limit int) []Expiry {
 	var ended []Expiry
 	l.mu.Lock()
@@ -195,12 +195,12 @@ func (l *Leases) Expire(limit int) []Expiry {
 	view := l.cfg.View() // read under the lock: an older view might not show that leases have become longer
 	now, steady := l.cfg.Clock()
 	view.EachNodeLease(func(process placement.Incarnation, lease placement.Lease) bool {
-		if l.blocked[process] > 0 {
+		if l.blockingProposals[process] > 0 {
 			return true
 		}
-		if now >= l.expiry(view, process, lease, steady) {
-			l.blocked[process]++
-			l.undecided = append(l.undecided, process)
+		if now >= l.expiryTime(view, process, lease, steady) {
+			l.blockingProposals[process]++
+			l.awaitingOutcome = append(l.awaitingOutcome, process)
 			ended = append(ended, Expiry{process, lease})
 		}
 		return len(ended) < limit
@@ -208,17 +208,19 @@ func (l *Leases) Expire(limit int) []Expiry {
 	return ended
 }
 
-// expiry returns the first moment at which the lease of a process has ended, unless it is renewed. The
+// expiryTime returns the first moment at which the lease of a process has ended, unless it is renewed. The
 // caller holds the lock.
-func (l *Leases) expiry(view *fsm.View, process placement.Incarnation, lease placement.Lease, steady placement.Time) placement.Time {
+func (l *Leases) expiryTime(
+	view *fsm.View, process placement.Incarnation, lease placement.Lease, steady placement.Time,
+) placement.Time {
 	from := max(steady, l.renewedAt[process])
 	// The leader blocks renewals before it proposes to change a node's state or to register a newer process. So the
 	// last renewal is no later than that entry. The exception is a node that leaves: it can renew until the entry is
 	// applied.
 	n := view.Node(lease.Node)
 	if n != nil && n.Incarnation == process && n.State != placement.NodeAlive && n.State != placement.NodeLeft && l.cfg.Unreachable(n) {
-		// A recovery may have lost the entries in which the node returned, and with them the sign of its later
-		// renewals. So the time counts only if the node has reported since: a recovery clears Inventoried.
+		// A raft recovery may have lost entries in which the node came back, so the node may have renewed after
+		// n.Unreachable. A recovery also clears Inventoried, so trust that time only if the flag is set.
 		if n.Inventoried {
 			from = min(from, n.Unreachable)
 		}
@@ -237,8 +239,8 @@ func (l *Leases) NextExpiry(view *fsm.View, match func(*placement.Node) bool) pl
 	_, steady := l.cfg.Clock()
 	first := placement.Never
 	view.EachNodeLease(func(process placement.Incarnation, lease placement.Lease) bool {
-		if l.blocked[process] == 0 && match(view.Node(lease.Node)) {
-			if end := l.expiry(view, process, lease, steady); first == placement.Never || end < first {
+		if l.blockingProposals[process] == 0 && match(view.Node(lease.Node)) {
+			if end := l.expiryTime(view, process, lease, steady); first == placement.Never || end < first {
 				first = end
 			}
 		}
@@ -255,12 +257,12 @@ func (l *Leases) Settled(view *fsm.View) bool {
 	defer l.mu.Unlock()
 	ttl := view.LeaseTTL()
 	if view.LeaseMax <= ttl {
-		l.ttl = 0
+		l.shortenedTTL = 0
 		return false
 	}
 	now, steady := l.cfg.Clock()
-	if l.ttl != ttl || l.config != view.ConfigGeneration {
-		l.ttl, l.config, l.ttlSince = ttl, view.ConfigGeneration, now
+	if l.shortenedTTL != ttl || l.configGeneration != view.ConfigGeneration {
+		l.shortenedTTL, l.configGeneration, l.shortenedAt = ttl, view.ConfigGeneration, now
 	}
-	return max(l.ttlSince, steady).Add(view.LeaseMax) <= now
+	return max(l.shortenedAt, steady).Add(view.LeaseMax) <= now
 }

@@ -9,8 +9,8 @@ import (
 // Limits of the recent entries that are kept in memory. raft's own cache counts only entries, which may
 // have 512 KiB each.
 const (
-	cacheEntries = 512
-	cacheBytes   = 16 << 20
+	cacheMaxEntries = 512
+	cacheMaxBytes   = 16 << 20
 )
 
 // entryCache has the last entries that were stored, without gaps.
@@ -41,7 +41,7 @@ func (c *entryCache) add(entries []*raft.Log) {
 		}
 		c.entries, c.bytes = append(c.entries, e), c.bytes+len(e.Data)
 	}
-	for len(c.entries) > cacheEntries || c.bytes > cacheBytes {
+	for len(c.entries) > cacheMaxEntries || c.bytes > cacheMaxBytes {
 		c.bytes -= len(c.entries[0].Data)
 		c.entries[0], c.entries = nil, c.entries[1:]
 	}

@@ -8,7 +8,7 @@ import (
 
 // The cache has the last entries within both limits, and none from before a gap or an overwritten entry.
 func TestCacheIsBounded(t *testing.T) {
-	large := make([]byte, cacheBytes/4)
+	large := make([]byte, cacheMaxBytes/4)
 	for _, c := range []struct {
 		indexes     []uint64
 		data        []byte

@@ -17,8 +17,8 @@ const (
 	stableBucket = "conf"
 )
 
-// checkFile checks the file at path and returns the first index after which no entry is
-// missing. There may be a gap where a snapshot was installed.
+// checkFile validates the log file, and returns the index at which its last gapless run of entries starts. The
+// log may have a gap where a snapshot was installed.
 func checkFile(path string) (continuousFrom uint64, err error) {
 	file, err := os.Open(path)
 	if err != nil {
@@ -29,7 +29,7 @@ func checkFile(path string) (continuousFrom uint64, err error) {
 	var last uint64
 	err = boltcheck.Walk(file, []string{stableBucket, logBucket}, func(bucket string, key, value []byte) error {
 		if bucket == stableBucket {
-			_, err := unseal(value, func(value []byte) uint32 { return sumOf(key, value) })
+			_, err := stripChecksum(value, func(value []byte) uint32 { return checksumOf(key, value) })
 			return err
 		}
 		index, err := checkEntry(decoder, key, value)
@@ -52,7 +52,7 @@ func checkEntry(decoder *codec.Decoder, key, value []byte) (index uint64, err er
 	var entry raft.Log
 	decoder.ResetBytes(value)
 	if err = decoder.Decode(&entry); err == nil {
-		err = unsealEntry(index, &entry)
+		err = stripEntryChecksum(index, &entry)
 	}
 	if err != nil {
 		return 0, fmt.Errorf("entry %d: %w", index, err)

@@ -318,7 +318,7 @@ func TestDamagedSnapshots(t *testing.T) {
 		if err := errors.Join(err, listErr); err != nil {
 			t.Fatal(err)
 		}
-		for _, file := range []string{metaFile, "state.bin", sumFile} {
+		for _, file := range []string{metaFile, "state.bin", checksumFile} {
 			name := filepath.Join(snapshotsDir, list[0].ID, file)
 			sound, err := os.ReadFile(filepath.Join(origin, name))
 			if err != nil {

@@ -11,29 +11,29 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/tuning"
 )
 
-// waitSteps is the number of steps into which a write's time limit is divided. If the
-// process is stopped for an hour, that uses up only one step, not the whole limit.
-const waitSteps = 20
+// writeTimeoutSteps is the number of steps into which a write's time limit is divided. If the process is
+// stopped for an hour, that uses up only one step, not the whole limit.
+const writeTimeoutSteps = 20
 
 // write runs a disk write, and waits for it up to the time limit. An error or a timeout fails the store for good.
 func (s *Store) write(what string, do func() error) error {
-	if err := s.begin(); err != nil {
+	if err := s.beginWrite(); err != nil {
 		return err
 	}
 	started := time.Now()
 	done := make(chan error, 1)
 	go func() { // ends with the write, possibly long after the limit
-		err := s.perform(what, do)
-		s.end() // before the result is sent, so that a following Close sees no write in progress
+		err := s.performWrite(what, do)
+		s.endWrite() // before the result is sent, so that a following Close sees no write in progress
 		done <- err
 	}()
-	ended, stopped, err := wait(done, started, time.Duration(s.limit.Load()))
+	ended, stopped, err := awaitWrite(done, started, time.Duration(s.writeTimeout.Load()))
 	if now := time.Now(); !stopped { // if the process was paused, the duration says nothing about the disk
 		s.worstWrite.Add(now, now.Sub(started))
 		s.slowWrite.Add(now, now.Sub(started))
 	}
 	if !ended {
-		return s.fail(what, fmt.Errorf("no answer from the disk for %v", time.Duration(s.limit.Load())))
+		return s.fail(what, fmt.Errorf("no answer from the disk for %v", time.Duration(s.writeTimeout.Load())))
 	}
 	if err != nil {
 		return s.fail(what, err)
@@ -41,22 +41,22 @@ func (s *Store) write(what string, do func() error) error {
 	return nil
 }
 
-func (s *Store) perform(what string, do func() error) error {
-	if s.gate != nil {
-		if err := s.gate(what); err != nil {
+func (s *Store) performWrite(what string, do func() error) error {
+	if s.beforeWrite != nil {
+		if err := s.beforeWrite(what); err != nil {
 			return err
 		}
 	}
 	return s.catchFaults(do)
 }
 
-// wait waits for done, up to the limit; ended is false after a timeout. stopped reports
-// whether the process was stopped during the wait.
-func wait(done <-chan error, began time.Time, limit time.Duration) (ended, stopped bool, err error) {
-	step := max(limit/waitSteps, 1)
+// awaitWrite waits for a write's result, up to the time limit. It reports whether the write ended in time, and
+// whether the process was paused during the wait.
+func awaitWrite(done <-chan error, began time.Time, limit time.Duration) (ended, stopped bool, err error) {
+	step := max(limit/writeTimeoutSteps, 1)
 	timer := time.NewTimer(step)
 	defer timer.Stop()
-	for range waitSteps {
+	for range writeTimeoutSteps {
 		select {
 		case err = <-done:
 			ended = true
@@ -77,7 +77,7 @@ func wait(done <-chan error, began time.Time, limit time.Duration) (ended, stopp
 	}
 }
 
-func (s *Store) begin() error {
+func (s *Store) beginWrite() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.err != nil {
@@ -86,16 +86,16 @@ func (s *Store) begin() error {
 	if s.closing {
 		return errors.New("raft log is closed")
 	}
-	if s.writers++; s.writers == 1 {
+	if s.activeWrites++; s.activeWrites == 1 {
 		s.lastProgress = time.Now()
 	}
 	return nil
 }
 
-func (s *Store) end() {
+func (s *Store) endWrite() {
 	s.mu.Lock()
-	s.writers, s.lastProgress = s.writers-1, time.Now()
-	last := s.closing && s.writers == 0
+	s.activeWrites, s.lastProgress = s.activeWrites-1, time.Now()
+	last := s.closing && s.activeWrites == 0
 	s.mu.Unlock()
 	if last && !s.panicked.Load() {
 		s.disk.Close()
@@ -106,7 +106,7 @@ func (s *Store) end() {
 func (s *Store) Stalled() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.writers == 0 {
+	if s.activeWrites == 0 {
 		return 0
 	}
 	return time.Since(s.lastProgress)
@@ -123,9 +123,9 @@ func (s *Store) fail(what string, cause error) error {
 	return s.err
 }
 
-// Guard runs f, which calls raft.NewRaft with the result of ForRaft, on a new goroutine.
-// It returns the error of f, the store's error if it fails, or raft's panic as an error,
-// such as for a missing entry.
+// Guard runs a function that calls raft.NewRaft with the stores from ForRaft. It uses a new goroutine, because
+// those stores end their caller's goroutine on a failure. Guard returns the function's error, the store's
+// failure, or a panic of raft as an error.
 func (s *Store) Guard(f func() error) error {
 	result := make(chan error, 1)
 	go func() {
@@ -145,9 +145,9 @@ func (s *Store) Guard(f func() error) error {
 	return <-result
 }
 
-// raftView adds a cache to the store. Where raft would panic because the store has
-// failed, it ends the calling goroutine.
-type raftView struct {
+// raftAdapter adds a cache to the store. Where raft would panic because the store has failed, it ends the
+// calling goroutine.
+type raftAdapter struct {
 	*Store
 	cache entryCache
 }
@@ -155,11 +155,11 @@ type raftView struct {
 // ForRaft returns the stores to pass to raft.NewRaft, which must be called within Guard.
 // They must not be used for anything else. The argument is ignored.
 func (s *Store) ForRaft(func([]*raft.Log) bool) (raft.LogStore, raft.StableStore) {
-	view := &raftView{Store: s}
+	view := &raftAdapter{Store: s}
 	return view, view
 }
 
-func (v *raftView) GetLog(index uint64, entry *raft.Log) (err error) {
+func (v *raftAdapter) GetLog(index uint64, entry *raft.Log) (err error) {
 	if !v.cache.get(index, entry) {
 		err = v.Store.GetLog(index, entry)
 	}
@@ -167,9 +167,9 @@ func (v *raftView) GetLog(index uint64, entry *raft.Log) (err error) {
 	return err
 }
 
-func (v *raftView) StoreLog(entry *raft.Log) error { return v.StoreLogs([]*raft.Log{entry}) }
+func (v *raftAdapter) StoreLog(entry *raft.Log) error { return v.StoreLogs([]*raft.Log{entry}) }
 
-func (v *raftView) StoreLogs(entries []*raft.Log) error {
+func (v *raftAdapter) StoreLogs(entries []*raft.Log) error {
 	err := v.Store.StoreLogs(entries)
 	if err == nil {
 		v.cache.add(entries)
@@ -177,18 +177,18 @@ func (v *raftView) StoreLogs(entries []*raft.Log) error {
 	return err
 }
 
-func (v *raftView) DeleteRange(min, max uint64) error {
+func (v *raftAdapter) DeleteRange(min, max uint64) error {
 	v.cache.clear()
 	return v.Store.DeleteRange(min, max)
 }
 
-func (v *raftView) SetUint64(key []byte, value uint64) error {
+func (v *raftAdapter) SetUint64(key []byte, value uint64) error {
 	err := v.Store.SetUint64(key, value)
 	v.stopIfFailed()
 	return err
 }
 
-func (v *raftView) stopIfFailed() {
+func (v *raftAdapter) stopIfFailed() {
 	if v.Err() != nil {
 		runtime.Goexit()
 	}

@@ -37,7 +37,7 @@ func TestSnapshotOnFullDisk(t *testing.T) {
 			t.Errorf("a snapshot that is too large left %v: %v", left, err)
 		}
 		id, err := write(2, 100)
-		if err := errors.Join(err, os.Remove(filepath.Join(dir, snapshotsDir, id, sumFile))); err != nil {
+		if err := errors.Join(err, os.Remove(filepath.Join(dir, snapshotsDir, id, checksumFile))); err != nil {
 			t.Fatal(err)
 		}
 		_, state, err := store.Open(id)

@@ -19,15 +19,16 @@ import (
 // detected.
 func FuzzSeal(f *testing.F) {
 	f.Add(uint64(7), uint64(2), uint8(raft.LogCommand), []byte("data"), []byte("ext"), uint(3))
-	f.Add(uint64(7), uint64(2), uint8(raft.LogNoop), []byte(nil), []byte(sealMark+"1234"), uint(200))
+	f.Add(uint64(7), uint64(2), uint8(raft.LogNoop), []byte(nil), []byte(checksumMarker+"1234"), uint(200))
 	f.Fuzz(func(t *testing.T, index, term uint64, kind uint8, data, extensions []byte, bit uint) {
 		entry := &raft.Log{Index: index, Term: term, Type: raft.LogType(kind), Data: data, Extensions: extensions}
-		stored := *sealEntries([]*raft.Log{entry})[0]
+		stored := *addEntryChecksums([]*raft.Log{entry})[0]
 		read := stored
-		if err := unsealEntry(index, &read); err != nil || !bytes.Equal(read.Extensions, extensions) || !bytes.Equal(read.Data, data) {
+		if err := stripEntryChecksum(index, &read); err != nil ||
+			!bytes.Equal(read.Extensions, extensions) || !bytes.Equal(read.Data, data) {
 			t.Errorf("%+v comes back as %+v, %v", entry, read, err)
 		}
-		if err := unsealEntry(index+1, new(stored)); err == nil {
+		if err := stripEntryChecksum(index+1, new(stored)); err == nil {
 			t.Error("it is taken for another entry")
 		}
 		bad := stored
@@ -39,7 +40,8 @@ func FuzzSeal(f *testing.F) {
 		} else {
 			bad.Extensions[at-uint(len(bad.Data))] ^= 1 << (bit % 8)
 		}
-		if err := unsealEntry(index, &bad); err == nil && (!bytes.Equal(bad.Data, data) || bytes.Equal(bad.Extensions, extensions)) {
+		if err := stripEntryChecksum(index, &bad); err == nil &&
+			(!bytes.Equal(bad.Data, data) || bytes.Equal(bad.Extensions, extensions)) {
 			t.Errorf("bit %d of %+v has changed: it is taken as %+v", bit, entry, bad)
 		}
 	})

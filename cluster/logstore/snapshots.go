@@ -24,7 +24,7 @@ const (
 	damagedDir       = "snapshots-damaged"
 	metaFile         = "meta.json"
 	stateFile        = "state.bin"
-	sumFile          = "meta.crc32c" // added by this package, because raft has a checksum only for state.bin
+	checksumFile     = "meta.crc32c" // added by this package, because raft has a checksum only for state.bin
 	incompleteSuffix = ".tmp"        // suffix of an incomplete snapshot
 )
 
@@ -37,7 +37,7 @@ func OpenSnapshots(dir string, gate func(what string) error, logger hclog.Logger
 		err = errors.Join(datadir.SyncDir(dir), datadir.SyncDir(path))
 	}
 	if err == nil {
-		err = sweep(path)
+		err = cleanUpSnapshots(path)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("raft snapshots in %s cannot be used: %w", dir, err)
@@ -45,19 +45,19 @@ func OpenSnapshots(dir string, gate func(what string) error, logger hclog.Logger
 	if gate == nil {
 		gate = func(string) error { return nil }
 	}
-	return sealedSnapshots{store, path, gate}, nil
+	return checksummedSnapshots{store, path, gate}, nil
 }
 
-// sweep cleans up after a crash: it removes incomplete snapshots and writes missing
+// cleanUpSnapshots cleans up after a crash: it removes incomplete snapshots and writes missing
 // checksums.
-func sweep(path string) error {
+func cleanUpSnapshots(path string) error {
 	entries, err := os.ReadDir(path)
 	for _, entry := range entries {
 		dir := filepath.Join(path, entry.Name())
 		if strings.HasSuffix(dir, incompleteSuffix) {
 			err = errors.Join(err, os.RemoveAll(dir))
-		} else if exists(dir, metaFile) && !exists(dir, sumFile) {
-			err = errors.Join(err, sealSnapshot(dir))
+		} else if exists(dir, metaFile) && !exists(dir, checksumFile) {
+			err = errors.Join(err, writeMetaChecksum(dir))
 		}
 	}
 	return err
@@ -68,32 +68,35 @@ func exists(dir, name string) bool {
 	return !errors.Is(err, os.ErrNotExist)
 }
 
-// sealSnapshot stores the checksum of a snapshot's metadata.
-func sealSnapshot(dir string) error {
-	sum, err := sumOfMeta(dir)
+// writeMetaChecksum stores the checksum of a snapshot's metadata.
+func writeMetaChecksum(dir string) error {
+	sum, err := metaChecksum(dir)
 	if err != nil {
 		return err
 	}
-	return datadir.WriteFile(filepath.Join(dir, sumFile), []byte(sum))
+	return datadir.WriteFile(filepath.Join(dir, checksumFile), []byte(sum))
 }
 
-func sumOfMeta(dir string) (string, error) {
+func metaChecksum(dir string) (string, error) {
 	data, err := os.ReadFile(filepath.Join(dir, metaFile))
-	return fmt.Sprintf("%08x\n", sumOf(nil, data)), err
+	return fmt.Sprintf("%08x\n", checksumOf(nil, data)), err
 }
 
-// sealedSnapshots extends raft's snapshot store. It syncs directories, because otherwise
-// a power failure could empty a snapshot after the log was truncated. It also stores a
-// checksum of the metadata: the snapshot's index, its term and the servers.
-type sealedSnapshots struct {
+// checksummedSnapshots extends raft's snapshot store. It syncs directories, because otherwise a power failure
+// could empty a snapshot after the log was truncated. It also stores a checksum of the metadata: the snapshot's
+// index, its term and the servers.
+type checksummedSnapshots struct {
 	*raft.FileSnapshotStore
-	path string
-	gate func(what string) error
+	path        string
+	beforeWrite func(what string) error
 }
 
 // Create starts a snapshot and makes the names of its files durable.
-func (s sealedSnapshots) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration, configurationIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {
-	if err := s.gate("begin a snapshot"); err != nil {
+func (s checksummedSnapshots) Create(
+	version raft.SnapshotVersion, index, term uint64,
+	configuration raft.Configuration, configurationIndex uint64, trans raft.Transport,
+) (raft.SnapshotSink, error) {
+	if err := s.beforeWrite("begin a snapshot"); err != nil {
 		return nil, err
 	}
 	sink, err := s.FileSnapshotStore.Create(version, index, term, configuration, configurationIndex, trans)
@@ -103,20 +106,20 @@ func (s sealedSnapshots) Create(version raft.SnapshotVersion, index, term uint64
 	if err := datadir.SyncDir(filepath.Join(s.path, sink.ID()+incompleteSuffix)); err != nil {
 		return nil, errors.Join(err, sink.Cancel())
 	}
-	return &sealingSink{SnapshotSink: sink, dir: filepath.Join(s.path, sink.ID()), gate: s.gate}, nil
+	return &checksummingSink{SnapshotSink: sink, dir: filepath.Join(s.path, sink.ID()), beforeWrite: s.beforeWrite}, nil
 }
 
 // Open checks and opens a snapshot.
-func (s sealedSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
+func (s checksummedSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	dir := filepath.Join(s.path, id)
-	kept, err := os.ReadFile(filepath.Join(dir, sumFile))
+	kept, err := os.ReadFile(filepath.Join(dir, checksumFile))
 	if errors.Is(err, os.ErrNotExist) { // the disk had no room for the checksum; the next start writes it
 		return s.FileSnapshotStore.Open(id)
 	}
 	if err != nil {
 		return nil, nil, fmt.Errorf("read the checksum of snapshot %s: %w", id, err)
 	}
-	now, err := sumOfMeta(dir)
+	now, err := metaChecksum(dir)
 	if err != nil {
 		return nil, nil, fmt.Errorf("read snapshot %s: %w", id, err)
 	}
@@ -126,38 +129,38 @@ func (s sealedSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, err
 	return s.FileSnapshotStore.Open(id)
 }
 
-// sealingSink stores the checksum when the snapshot is complete.
-type sealingSink struct {
+// checksummingSink stores the checksum when the snapshot is complete.
+type checksummingSink struct {
 	raft.SnapshotSink
-	dir    string
-	gate   func(what string) error
-	closed bool
+	dir         string
+	beforeWrite func(what string) error
+	closed      bool
 }
 
 // Close completes the snapshot. raft may call Close and Cancel several times.
-func (s *sealingSink) Close() error {
+func (s *checksummingSink) Close() error {
 	if s.closed {
 		return s.SnapshotSink.Close()
 	}
-	if err := s.gate("end a snapshot"); err != nil {
+	if err := s.beforeWrite("end a snapshot"); err != nil {
 		return errors.Join(err, s.Cancel())
 	}
 	if err := s.SnapshotSink.Close(); err != nil {
 		return errors.Join(err, s.removeIncomplete())
 	}
 	s.closed = true
-	return sealSnapshot(s.dir)
+	return writeMetaChecksum(s.dir)
 }
 
 // Cancel discards the snapshot. After Close, it does nothing.
-func (s *sealingSink) Cancel() error {
+func (s *checksummingSink) Cancel() error {
 	s.closed = true
 	return errors.Join(s.SnapshotSink.Cancel(), s.removeIncomplete())
 }
 
 // removeIncomplete frees the space of a snapshot that has failed. If raft cannot write its last
 // bytes, as on a full disk, it neither closes nor removes the file.
-func (s *sealingSink) removeIncomplete() error {
+func (s *checksummingSink) removeIncomplete() error {
 	dir := s.dir + incompleteSuffix
 	_ = os.Truncate(filepath.Join(dir, stateFile), 0) // the file may be gone already
 	return os.RemoveAll(dir)
@@ -197,7 +200,7 @@ func CheckContinuous(log *Store, snapshots raft.SnapshotStore, dir string) (dama
 			continue
 		}
 		damaged = append(damaged, name)
-		if !contains(log, index, term) {
+		if !hasEntry(log, index, term) {
 			needed[name] = index
 		}
 	}
@@ -212,7 +215,7 @@ func CheckContinuous(log *Store, snapshots raft.SnapshotStore, dir string) (dama
 	if first > covered+1 {
 		return nil, refused("")
 	}
-	return damaged, setAside(dir, damaged)
+	return damaged, moveDamagedAside(dir, damaged)
 }
 
 // isIntact reports whether a snapshot is intact. An error means that this process cannot tell.
@@ -228,16 +231,16 @@ func isIntact(snapshots raft.SnapshotStore, name string) (bool, error) {
 	return meta.ID == name, nil
 }
 
-// contains reports whether the log has the last entry of a snapshot. A snapshot that came
+// hasEntry reports whether the log has the last entry of a snapshot. A snapshot that came
 // from the leader may be ahead of the log.
-func contains(log raft.LogStore, index, term uint64) bool {
+func hasEntry(log raft.LogStore, index, term uint64) bool {
 	var entry raft.Log
 	return log.GetLog(index, &entry) == nil && entry.Term == term
 }
 
-// setAside moves damaged snapshots to another directory, for inspection. Otherwise raft
-// would count them and send them to followers.
-func setAside(dir string, names []string) error {
+// moveDamagedAside moves damaged snapshots to another directory, for inspection. Otherwise raft would count
+// them and send them to followers.
+func moveDamagedAside(dir string, names []string) error {
 	if len(names) == 0 {
 		return nil
 	}

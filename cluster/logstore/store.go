@@ -35,8 +35,7 @@ type Config struct {
 	Gate func(what string) error
 }
 
-// WriteLimit returns how long a write may take with the given heartbeat
-// (docs/internals/rules.md#s17).
+// WriteLimit returns how long a write may take with the given heartbeat timeout (docs/internals/rules.md#s17).
 func WriteLimit(heartbeat time.Duration) time.Duration {
 	return max(10*time.Second, 10*heartbeat)
 }
@@ -50,22 +49,21 @@ type disk interface {
 
 // Store is a fail-stop raft.LogStore and raft.StableStore.
 type Store struct {
-	path       string
-	disk       disk
-	gate       func(string) error
-	limit      atomic.Int64 // time limit of a write, in nanoseconds
-	worstWrite tuning.RecentMax
-	slowWrite  tuning.RepeatedMax
-	failed     chan struct{}
+	path         string
+	disk         disk
+	beforeWrite  func(string) error
+	writeTimeout atomic.Int64 // time limit of a write, in nanoseconds
+	worstWrite   tuning.RecentMax
+	slowWrite    tuning.RepeatedMax
+	failed       chan struct{}
 	// panicked is set after a panic of bolt. It may still hold its locks, so closing would hang.
 	panicked atomic.Bool
-	// continuousFrom is the first index after which no entry was missing when the log was
-	// opened.
+	// continuousFrom is the index at which the last gapless run of entries started when the log was opened.
 	continuousFrom uint64
 
 	mu           sync.Mutex // guards the fields below
 	err          error
-	writers      int       // writes in progress
+	activeWrites int       // writes in progress
 	lastProgress time.Time // when a write last ended, or one began on an idle store
 	closing      bool      // Close was called; the last write in progress closes the file
 }
@@ -93,7 +91,7 @@ func Open(config Config) (*Store, error) {
 }
 
 func newStore(config Config, under disk) *Store {
-	s := &Store{path: config.Path, disk: under, gate: config.Gate, failed: make(chan struct{})}
+	s := &Store{path: config.Path, disk: under, beforeWrite: config.Gate, failed: make(chan struct{})}
 	s.SetWriteLimit(config.WriteLimit)
 	return s
 }
@@ -114,8 +112,8 @@ func checkExists(config Config) error {
 // rejoinAdvice returns the operator's instructions for rejoining the cluster after raft's files are lost.
 func rejoinAdvice(raftDir string) string { return datadir.RejoinAdvice(filepath.Dir(raftDir)) }
 
-// openBolt opens the file after checking it, because opening writes to it, and because
-// bolt panics on some kinds of damage and faults on a truncated file.
+// openBolt checks the file, and then opens it. The check comes first because bolt writes to a file on opening,
+// and may panic or fault on a damaged one.
 func openBolt(path string) (store *raftboltdb.BoltStore, continuousFrom uint64, err error) {
 	damaged := func(why any) error {
 		return fmt.Errorf("raft log %s cannot be read: %v; the file was not changed: check the disk, and %s", path, why, rejoinAdvice(filepath.Dir(path)))
@@ -153,7 +151,7 @@ func openBolt(path string) (store *raftboltdb.BoltStore, continuousFrom uint64, 
 }
 
 // SetWriteLimit changes the time limit of later writes.
-func (s *Store) SetWriteLimit(limit time.Duration) { s.limit.Store(int64(limit)) }
+func (s *Store) SetWriteLimit(limit time.Duration) { s.writeTimeout.Store(int64(limit)) }
 
 // WorstWrite returns the longest duration of a write in the last one to two minutes. It
 // returns 0 if nothing was written.
@@ -186,7 +184,7 @@ func (s *Store) Close() error {
 		return nil
 	}
 	s.closing = true
-	writers := s.writers
+	writers := s.activeWrites
 	s.mu.Unlock()
 	if s.panicked.Load() {
 		return fmt.Errorf("raft log %s is damaged; the file stays open until the process ends", s.path)
@@ -198,13 +196,13 @@ func (s *Store) Close() error {
 }
 
 // FirstIndex returns the first index of the log, or 0 if it is empty.
-func (s *Store) FirstIndex() (uint64, error) { return s.index(s.disk.FirstIndex) }
+func (s *Store) FirstIndex() (uint64, error) { return s.readIndex(s.disk.FirstIndex) }
 
 // LastIndex returns the last index of the log, or 0 if it is empty.
-func (s *Store) LastIndex() (uint64, error) { return s.index(s.disk.LastIndex) }
+func (s *Store) LastIndex() (uint64, error) { return s.readIndex(s.disk.LastIndex) }
 
-// index reads the first or last index. If that fails, the store fails.
-func (s *Store) index(get func() (uint64, error)) (index uint64, err error) {
+// readIndex reads the first or last index. If that fails, the store fails.
+func (s *Store) readIndex(get func() (uint64, error)) (index uint64, err error) {
 	if err := s.Err(); err != nil {
 		return 0, err
 	}
@@ -224,7 +222,7 @@ func (s *Store) GetLog(index uint64, entry *raft.Log) error {
 		return err
 	}
 	if err == nil {
-		err = unsealEntry(index, entry)
+		err = stripEntryChecksum(index, entry)
 	}
 	if err == nil {
 		return nil
@@ -237,7 +235,7 @@ func (s *Store) StoreLog(entry *raft.Log) error { return s.StoreLogs([]*raft.Log
 
 // StoreLogs appends entries, and returns when they are on disk.
 func (s *Store) StoreLogs(entries []*raft.Log) error {
-	sealed := sealEntries(entries)
+	sealed := addEntryChecksums(entries)
 	return s.write("append entries", func() error { return s.disk.StoreLogs(sealed) })
 }
 
@@ -253,7 +251,7 @@ func (s *Store) DeleteRange(min, max uint64) error {
 
 // Set stores a stable value.
 func (s *Store) Set(key, value []byte) error {
-	sealed := seal(value, sumOf(key, value))
+	sealed := appendChecksum(value, checksumOf(key, value))
 	return s.write("set "+string(key), func() error { return s.disk.Set(key, sealed) })
 }
 
@@ -268,7 +266,7 @@ func (s *Store) Get(key []byte) (value []byte, err error) {
 		return nil, err
 	}
 	if err == nil {
-		value, err = unseal(value, func(value []byte) uint32 { return sumOf(key, value) })
+		value, err = stripChecksum(value, func(value []byte) uint32 { return checksumOf(key, value) })
 	}
 	if err == nil {
 		return value, nil
@@ -288,7 +286,7 @@ func (s *Store) GetUint64(key []byte) (uint64, error) {
 		return 0, err
 	}
 	if len(value) != 8 {
-		return 0, s.fail("read "+string(key), errSeal)
+		return 0, s.fail("read "+string(key), errChecksum)
 	}
 	return binary.BigEndian.Uint64(value), nil
 }

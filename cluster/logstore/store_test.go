@@ -363,7 +363,7 @@ func TestSetAsideKeepsBoth(t *testing.T) {
 		if err := os.MkdirAll(filepath.Join(dir, snapshotsDir, "1-20-7", "state"), 0o700); err != nil {
 			t.Fatal(err)
 		}
-		if err := setAside(dir, []string{"1-20-7"}); err != nil {
+		if err := moveDamagedAside(dir, []string{"1-20-7"}); err != nil {
 			t.Fatal(err)
 		}
 	}

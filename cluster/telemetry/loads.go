@@ -21,9 +21,9 @@ const (
 	// longer than that of a node's own load, because a burst is no reason to move a chain.
 	LoadHalfLife = smooth.LoadHalfLife
 	// LoadSendEvery is the time between two messages to the leader.
-	LoadSendEvery = smooth.LoadSendEvery
-	loadMaxAge    = 5 * time.Minute // a chain is forgotten after this long without a report
-	loadSendMax   = 4096            // chains per message
+	LoadSendEvery      = smooth.LoadSendEvery
+	loadMaxAge         = 5 * time.Minute // a chain is forgotten after this long without a report
+	loadsPerMessageMax = 4096            // chains per message
 )
 
 // LoadsConfig is what [Loads] needs. All fields are required.
@@ -87,7 +87,7 @@ func (l *Loads) Run(ctx context.Context) error {
 		case <-l.wake:
 		}
 		ticker := time.NewTicker(LoadSendEvery)
-		for l.length() > 0 && ctx.Err() == nil {
+		for l.chainCount() > 0 && ctx.Err() == nil {
 			select {
 			case <-ctx.Done():
 			case <-ticker.C:
@@ -98,20 +98,20 @@ func (l *Loads) Run(ctx context.Context) error {
 	}
 }
 
-func (l *Loads) length() int {
+func (l *Loads) chainCount() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.chains)
 }
 
-// send sends the changed loads to the leader. known is the term of the leader that received the earlier loads; a
-// newer leader gets all loads again. send returns the term to pass to the next call.
+// send sends the changed loads to the leader, or all loads if the leader is new. It takes the term in which the
+// earlier loads were sent, and returns the term to pass to the next call.
 func (l *Loads) send(ctx context.Context, known uint64) (term uint64) {
 	if l.cfg.Term() > known {
-		l.resend()
+		l.markAllUnsent()
 	}
 	for {
-		part := l.changed()
+		part := l.unsentLoads()
 		if len(part) == 0 {
 			return known
 		}
@@ -123,16 +123,16 @@ func (l *Loads) send(ctx context.Context, known uint64) (term uint64) {
 			return known
 		}
 		if term != known {
-			l.resend()
+			l.markAllUnsent()
 			known = term
 		}
 		l.markSent(part)
 	}
 }
 
-// changed returns the loads that the leader does not know, at most a full message. It forgets
+// unsentLoads returns the loads that the leader does not know, at most a full message. It forgets
 // chains that are no longer reported.
-func (l *Loads) changed() map[placement.ChainID]int64 {
+func (l *Loads) unsentLoads() map[placement.ChainID]int64 {
 	now := l.cfg.Monotonic()
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -142,15 +142,15 @@ func (l *Loads) changed() map[placement.ChainID]int64 {
 		if load, due := l.chains[id].Due(now); due {
 			part[id] = load
 		}
-		if len(part) == loadSendMax {
+		if len(part) == loadsPerMessageMax {
 			break
 		}
 	}
 	return part
 }
 
-// resend marks all loads as unsent, because a new leader has not received them.
-func (l *Loads) resend() {
+// markAllUnsent marks all loads as unsent, because a new leader has not received them.
+func (l *Loads) markAllUnsent() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, c := range l.chains {

@@ -36,7 +36,7 @@ func TestAverage(t *testing.T) {
 		"unknown at first, then the first":    {[]reading{{0, nan}, {1, nan}, {2, 5}}, 5},
 		"infinity is unknown, either of them": {[]reading{{0, math.Inf(-1)}, {1, math.Inf(1)}}, nan},
 	} {
-		var a average
+		var a movingAverage
 		for _, r := range row.readings {
 			a.add(r.value, time.Duration(r.at*float64(time.Second)))
 		}
@@ -52,7 +52,7 @@ func TestAverage(t *testing.T) {
 func TestAverageIsBoundedAndMonotone(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		reading := rapid.Float64Range(0, 1e15)
-		var a average
+		var a movingAverage
 		var now time.Duration
 		low, high := math.Inf(1), math.Inf(-1)
 		for range rapid.IntRange(1, 30).Draw(t, "readings") {
@@ -101,21 +101,21 @@ func TestSettle(t *testing.T) {
 				FreeBytes:       rapid.Int64Range(-1, bytesMax).Draw(t, "free"),
 				MemoryFreeBytes: rapid.Int64Range(-1, 1<<20).Draw(t, "memory"),
 			}
-			got := stabilize(old, now)
+			got := sampleToPublish(old, now)
 			if math.Abs(got.Load-now.Load) > loadStep || math.Mod(got.Load, loadStep) != 0 {
 				t.Fatalf("load %v is published as %v", now.Load, got.Load)
 			}
 			for _, b := range [][2]int64{{now.FreeBytes, got.FreeBytes}, {now.MemoryFreeBytes, got.MemoryFreeBytes}} {
-				if b[0] < 0 != (b[1] < 0) || math.Abs(float64(b[0]-b[1])) > max(float64(b[0])/bytesParts, 1) {
+				if b[0] < 0 != (b[1] < 0) || math.Abs(float64(b[0]-b[1])) > max(float64(b[0])/bytesRoundingDivisor, 1) {
 					t.Fatalf("%d bytes are published as %d", b[0], b[1])
 				}
 			}
 			noise := now
 			noise.Load = max(0, got.Load+rapid.Float64Range(-loadStep, loadStep).Draw(t, "noise"))
-			if again := stabilize(got, noise); again.Load != got.Load {
+			if again := sampleToPublish(got, noise); again.Load != got.Load {
 				t.Fatalf("noise takes load %v to %v", got.Load, again.Load)
 			}
-			if again := stabilize(got, now); !sameSample(again, got) {
+			if again := sampleToPublish(got, now); !sameSample(again, got) {
 				t.Fatalf("the same reading takes %+v to %+v", got, again)
 			}
 			old = got

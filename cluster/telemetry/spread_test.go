@@ -53,7 +53,8 @@ func newCrowd(t *testing.T, nodes int) *crowd {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c.stores, c.queues, c.own = append(c.stores, b), append(c.queues, q), append(c.own, &publisher{store: b, last: Unknown()})
+		c.stores, c.queues, c.own = append(c.stores, b), append(c.queues, q),
+			append(c.own, &publisher{store: b, lastSample: Unknown()})
 	}
 	return c
 }
@@ -65,7 +66,7 @@ func (c *crowd) run(d time.Duration) {
 		for i, b := range c.stores {
 			if (int(c.now/(200*time.Millisecond))+i)%5 == 0 { // once a second, but not all at once
 				c.loads[i] = c.now.Seconds() + float64(i)
-				c.own[i].read()
+				c.own[i].readAndPublish()
 			}
 			for range 3 {
 				to := c.rng.IntN(len(c.stores))
@@ -88,7 +89,7 @@ func TestNewsReachesEverybody(t *testing.T) {
 		nodes = n
 	}
 	c := newCrowd(t, nodes)
-	warm, measured := 3*interval(nodes), 2*interval(nodes)
+	warm, measured := 3*publishInterval(nodes), 2*publishInterval(nodes)
 	c.run(warm)
 	c.sent = 0
 	c.run(measured)
@@ -98,14 +99,14 @@ func TestNewsReachesEverybody(t *testing.T) {
 			t.Errorf("node %d knows %d of %d", i, got, nodes)
 		}
 		for _, e := range b.entries {
-			ages = append(ages, c.now-e.at)
+			ages = append(ages, c.now-e.publishedAt)
 		}
 	}
 	slices.Sort(ages)
 	perSecond := float64(c.sent) / float64(nodes) / measured.Seconds()
 	worst := ages[len(ages)-1]
 	t.Logf("%d nodes: every %v, %.0f bytes a second sent by each, ages: half %v, 99 %% %v, worst %v, forgotten at %v",
-		nodes, interval(nodes), perSecond, ages[len(ages)/2], ages[len(ages)*99/100], worst, maxAge(nodes))
+		nodes, publishInterval(nodes), perSecond, ages[len(ages)/2], ages[len(ages)*99/100], worst, maxAge(nodes))
 	if perSecond > 21_000 {
 		t.Errorf("each node sends %.0f bytes a second", perSecond)
 	}

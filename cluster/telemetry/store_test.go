@@ -48,11 +48,11 @@ func loadMessage(t *testing.T, node placement.NodeID, incarnation placement.Inca
 	t.Helper()
 	s := Unknown()
 	s.Load = load
-	b, err := encode(node, stamp{incarnation, sequence}, s)
+	b, err := encode(node, sampleVersion{incarnation, sequence}, s)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return message(b, age)
+	return encodeMessage(b, age)
 }
 
 // load returns the load of a node according to the facts, or NaN if unknown.
@@ -215,7 +215,7 @@ func TestLargeClustersPublishLess(t *testing.T) {
 	for i := range 1000 {
 		r.store.Receive(loadMessage(t, placement.NodeID(fmt.Sprint("n", i)), 1, 1, 1, 0))
 	}
-	if got := r.store.interval(); got != 10*time.Second {
+	if got := r.store.publishInterval(); got != 10*time.Second {
 		t.Errorf("every %v", got)
 	}
 	r.later(49 * time.Second)
@@ -238,9 +238,9 @@ func TestLargeClustersPublishLess(t *testing.T) {
 func TestPlaces(t *testing.T) {
 	names := []string{"a", "b", "c"}
 	rtt := map[string]time.Duration{"ab": 2 * time.Millisecond, "ac": 20 * time.Millisecond, "bc": 21 * time.Millisecond}
-	at := map[string]*locator{}
+	at := map[string]*coordinateTracker{}
 	for _, name := range names {
-		l, err := newLocator(mode(t))
+		l, err := newCoordinateTracker(mode(t))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -259,27 +259,27 @@ func TestPlaces(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if at["a"].observe("b", time.Millisecond, b); at["a"].measured.Load() != 0 {
+		if at["a"].observe("b", time.Millisecond, b); at["a"].roundTripCount.Load() != 0 {
 			t.Fatalf("%+v is taken for a place", bad)
 		}
 	}
-	at["a"].observe("b", time.Millisecond, make([]byte, pongMax+1))
-	at["a"].observe("b", time.Minute, at["b"].answer())
-	if at["a"].measured.Load() != 0 || at["a"].stabilize(nil) != nil {
+	at["a"].observe("b", time.Millisecond, make([]byte, pongMaxBytes+1))
+	at["a"].observe("b", time.Minute, at["b"].encodePong())
+	if at["a"].roundTripCount.Load() != 0 || at["a"].coordinateToPublish(nil) != nil {
 		t.Fatal("a node is placed by nothing")
 	}
 	for range 60 {
 		for _, x := range names {
 			for _, y := range names {
 				if x != y {
-					at[x].observe(y, rtt[min(x, y)+max(x, y)], at[y].answer())
+					at[x].observe(y, rtt[min(x, y)+max(x, y)], at[y].encodePong())
 				}
 			}
 		}
 	}
 	samples := map[placement.NodeID]placement.Sample{}
 	for _, name := range names {
-		samples[placement.NodeID(name)] = placement.Sample{Coordinate: at[name].stabilize(nil)}
+		samples[placement.NodeID(name)] = placement.Sample{Coordinate: at[name].coordinateToPublish(nil)}
 	}
 	facts := placement.Facts{Samples: placement.TableOf(samples)}
 	for pair, want := range rtt {
@@ -288,7 +288,7 @@ func TestPlaces(t *testing.T) {
 			t.Errorf("%s: %v, %v; want about %v", pair, got, ok, want)
 		}
 	}
-	if c := samples["c"].Coordinate; at["c"].stabilize(c) != c {
+	if c := samples["c"].Coordinate; at["c"].coordinateToPublish(c) != c {
 		t.Error("a node that does not move has another place")
 	}
 }
@@ -302,8 +302,8 @@ func TestRepeatedSampleIsNotDecoded(t *testing.T) {
 	if allocations := testing.AllocsPerRun(100, func() { r.store.Receive(repeated) }); allocations != 0 {
 		t.Errorf("a repeated sample takes %v allocations", allocations)
 	}
-	r.later(validFor + time.Second)
-	if load := r.load("n1"); !math.IsNaN(load) || len(r.store.encoded) != 0 {
-		t.Errorf("after the expiry, the load is %v and %d samples are kept", load, len(r.store.encoded))
+	r.later(sampleTTL + time.Second)
+	if load := r.load("n1"); !math.IsNaN(load) || len(r.store.encodedSamples) != 0 {
+		t.Errorf("after the expiry, the load is %v and %d samples are kept", load, len(r.store.encodedSamples))
 	}
 }

@@ -14,9 +14,9 @@ import (
 // A message consists of the age of a sample, two bytes in units of 10 ms, and the sample
 // as encoded by its node. Nodes that forward it update the age.
 const (
-	ageLen     = 2
-	ageUnit    = 10 * time.Millisecond
-	messageMax = 256
+	ageLen          = 2
+	ageUnit         = 10 * time.Millisecond
+	messageMaxBytes = 256
 )
 
 // wireSample is the encoded form of a sample. Unknown values are omitted. Fields of later
@@ -45,18 +45,18 @@ func newLenientDecoder() (cbor.DecMode, error) {
 	}.DecMode()
 }
 
-// stamp orders the samples of one node.
-type stamp struct {
+// sampleVersion orders the samples of one node.
+type sampleVersion struct {
 	incarnation placement.Incarnation
 	sequence    uint64
 }
 
-func (s stamp) after(t stamp) bool {
+func (s sampleVersion) after(t sampleVersion) bool {
 	return s.incarnation > t.incarnation || s.incarnation == t.incarnation && s.sequence > t.sequence
 }
 
 // encode encodes a rounded sample without its age.
-func encode(node placement.NodeID, at stamp, s placement.Sample) ([]byte, error) {
+func encode(node placement.NodeID, at sampleVersion, s placement.Sample) ([]byte, error) {
 	w := wireSample{Node: string(node), Incarnation: uint64(at.incarnation), Sequence: at.sequence}
 	if !math.IsNaN(s.Load) {
 		steps := uint32(math.Round(s.Load / loadStep))
@@ -73,24 +73,24 @@ func encode(node placement.NodeID, at stamp, s placement.Sample) ([]byte, error)
 	w.Room = uint64(s.RoomBytes)
 	if c := s.Coordinate; c != nil {
 		for _, v := range c.Vec {
-			w.Vec = append(w.Vec, toSteps(v))
+			w.Vec = append(w.Vec, secondsToSteps(v))
 		}
-		w.Height, w.Adjustment = toSteps(c.Height), toSteps(c.Adjustment)
+		w.Height, w.Adjustment = secondsToSteps(c.Height), secondsToSteps(c.Adjustment)
 	}
 	return cbor.Marshal(w)
 }
 
-func toSteps(seconds float64) int32 { return int32(math.Round(seconds / coordinateStep)) }
+func secondsToSteps(seconds float64) int32 { return int32(math.Round(seconds / coordinateStep)) }
 
 // decode decodes the output of encode, including that of later versions. Values out of
 // range count as unknown.
-func decode(mode cbor.DecMode, b []byte) (node placement.NodeID, at stamp, s placement.Sample, err error) {
+func decode(mode cbor.DecMode, b []byte) (node placement.NodeID, at sampleVersion, s placement.Sample, err error) {
 	var w wireSample
-	if len(b) > messageMax-ageLen || mode.Unmarshal(b, &w) != nil {
-		return "", stamp{}, placement.Sample{}, errInvalid
+	if len(b) > messageMaxBytes-ageLen || mode.Unmarshal(b, &w) != nil {
+		return "", sampleVersion{}, placement.Sample{}, errInvalid
 	}
 	if node, err = placement.ParseNodeID(w.Node); err != nil {
-		return "", stamp{}, placement.Sample{}, errInvalid
+		return "", sampleVersion{}, placement.Sample{}, errInvalid
 	}
 	s = Unknown()
 	if w.Load != nil && *w.Load <= loadMax/loadStep {
@@ -105,32 +105,32 @@ func decode(mode cbor.DecMode, b []byte) (node placement.NodeID, at stamp, s pla
 	if w.Room <= bytesMax {
 		s.RoomBytes = int64(w.Room)
 	}
-	c := placement.Coordinate{Height: toSeconds(w.Height), Adjustment: toSeconds(w.Adjustment)}
+	c := placement.Coordinate{Height: stepsToSeconds(w.Height), Adjustment: stepsToSeconds(w.Adjustment)}
 	for _, v := range w.Vec {
-		c.Vec = append(c.Vec, toSeconds(v))
+		c.Vec = append(c.Vec, stepsToSeconds(v))
 	}
 	if isPlausible(c.Vec, c.Height, c.Adjustment) {
 		s.Coordinate = &c
 	}
-	return node, stamp{placement.Incarnation(w.Incarnation), w.Sequence}, s, nil
+	return node, sampleVersion{placement.Incarnation(w.Incarnation), w.Sequence}, s, nil
 }
 
-func toSeconds(steps int32) float64 { return float64(steps) / (1 / coordinateStep) }
+func stepsToSeconds(steps int32) float64 { return float64(steps) / (1 / coordinateStep) }
 
 // Unknown returns a sample without any known value.
 func Unknown() placement.Sample {
 	return placement.Sample{Load: math.NaN(), FreeBytes: -1, MemoryFreeBytes: -1}
 }
 
-// message returns an encoded sample with its age.
-func message(encoded []byte, age time.Duration) []byte {
+// encodeMessage returns an encoded sample with its age.
+func encodeMessage(encoded []byte, age time.Duration) []byte {
 	units := min(max(age/ageUnit, 0), math.MaxUint16)
 	return append(binary.BigEndian.AppendUint16(make([]byte, 0, ageLen+len(encoded)), uint16(units)), encoded...)
 }
 
 // splitMessage splits a message into the encoded sample and its age.
 func splitMessage(message []byte) (encoded []byte, age time.Duration, err error) {
-	if len(message) <= ageLen || len(message) > messageMax {
+	if len(message) <= ageLen || len(message) > messageMaxBytes {
 		return nil, 0, errInvalid
 	}
 	return message[ageLen:], time.Duration(binary.BigEndian.Uint16(message)) * ageUnit, nil

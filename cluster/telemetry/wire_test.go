@@ -26,7 +26,7 @@ func mode(t testing.TB) cbor.DecMode {
 // anyCoordinate generates a coordinate that can be published.
 func anyCoordinate(t *rapid.T) *placement.Coordinate {
 	part := rapid.Custom(func(t *rapid.T) float64 {
-		return roundCoordinate(rapid.Float64Range(-secondsMax, secondsMax).Draw(t, "s"))
+		return roundCoordinate(rapid.Float64Range(-coordinateMax, coordinateMax).Draw(t, "s"))
 	})
 	return &placement.Coordinate{
 		Vec:    rapid.SliceOfN(part, dimensions, dimensions).Draw(t, "vec"),
@@ -39,7 +39,7 @@ func anyCoordinate(t *rapid.T) *placement.Coordinate {
 func TestSamplesTravel(t *testing.T) {
 	m := mode(t)
 	rapid.Check(t, func(t *rapid.T) {
-		want := stabilize(Unknown(), placement.Sample{
+		want := sampleToPublish(Unknown(), placement.Sample{
 			Load:            rapid.OneOf(rapid.Float64Range(0, loadMax), rapid.Just(math.NaN())).Draw(t, "load"),
 			FreeBytes:       rapid.Int64Range(-1, bytesMax).Draw(t, "free"),
 			MemoryFreeBytes: rapid.Int64Range(-1, bytesMax).Draw(t, "memory"),
@@ -48,12 +48,12 @@ func TestSamplesTravel(t *testing.T) {
 			want.Coordinate = anyCoordinate(t)
 		}
 		name := placement.NodeID(strings.Repeat("n", rapid.IntRange(1, placement.NodeIDMax).Draw(t, "name")))
-		at := stamp{placement.Incarnation(rapid.Uint64().Draw(t, "incarnation")), rapid.Uint64().Draw(t, "sequence")}
+		at := sampleVersion{placement.Incarnation(rapid.Uint64().Draw(t, "incarnation")), rapid.Uint64().Draw(t, "sequence")}
 		b, err := encode(name, at, want)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := len(message(b, 0)); got > messageMax {
+		if got := len(encodeMessage(b, 0)); got > messageMaxBytes {
 			t.Fatalf("a message of %d bytes", got)
 		}
 		node, gotAt, got, err := decode(m, b)
@@ -65,12 +65,12 @@ func TestSamplesTravel(t *testing.T) {
 
 // A typical sample of a node in a data centre must be small.
 func TestSampleIsSmall(t *testing.T) {
-	b, err := encode("node-0815", stamp{123_456, 43_200}, placement.Sample{
+	b, err := encode("node-0815", sampleVersion{123_456, 43_200}, placement.Sample{
 		Load: 0.75, FreeBytes: 417 << 30, MemoryFreeBytes: 25 << 30,
 		Coordinate: &placement.Coordinate{Vec: []float64{1e-3, -2e-3, 3e-4, 0, 5e-4, -1e-4, 2e-4, 1e-3}, Height: 2e-4, Adjustment: -1e-4},
 	})
-	if err != nil || len(message(b, 0)) > 80 {
-		t.Errorf("%d bytes, %v", len(message(b, 0)), err)
+	if err != nil || len(encodeMessage(b, 0)) > 80 {
+		t.Errorf("%d bytes, %v", len(encodeMessage(b, 0)), err)
 	}
 }
 
@@ -122,17 +122,20 @@ func TestInvalidSamples(t *testing.T) {
 // Messages, full exchanges and probe payloads with arbitrary content must not cause a
 // panic, and accepted values must be in range.
 func FuzzHeard(f *testing.F) {
-	b, err := encode("n1", stamp{7, 9}, placement.Sample{Load: 1, FreeBytes: 1 << 30, MemoryFreeBytes: -1, Coordinate: &placement.Coordinate{Vec: make([]float64, dimensions)}})
+	b, err := encode("n1", sampleVersion{7, 9}, placement.Sample{
+		Load: 1, FreeBytes: 1 << 30, MemoryFreeBytes: -1,
+		Coordinate: &placement.Coordinate{Vec: make([]float64, dimensions)},
+	})
 	if err != nil {
 		f.Fatal(err)
 	}
-	f.Add(message(b, time.Second))
-	f.Add(pack(pack(nil, message(b, 0)), message(b, time.Hour)))
-	l, err := newLocator(mode(f))
+	f.Add(encodeMessage(b, time.Second))
+	f.Add(pack(pack(nil, encodeMessage(b, 0)), encodeMessage(b, time.Hour)))
+	l, err := newCoordinateTracker(mode(f))
 	if err != nil {
 		f.Fatal(err)
 	}
-	f.Add(l.answer())
+	f.Add(l.encodePong())
 	f.Fuzz(func(t *testing.T, in []byte) {
 		r := newRig(t)
 		before := bytes.Clone(in)

@@ -10,9 +10,8 @@ import (
 // least [placement.LeaseHeartbeats] timeouts.
 const Harmless = 600 * time.Millisecond
 
-// Majority returns the votes of the majority that needs the shortest timeouts, or all votes if they are no
-// majority. voters is the total number of voters. Such a majority can elect a leader and commit without the
-// others.
+// Majority returns the timeout requests of the fastest majority, given the total number of voters. Those voters
+// can elect a leader and commit without the others. With too few requests for a majority, it returns all.
 func Majority(votes []Vote, voters int) []Vote {
 	sorted := slices.SortedStableFunc(slices.Values(votes), func(a, b Vote) int { return cmp.Compare(a.Heartbeat, b.Heartbeat) })
 	return sorted[:min(len(sorted), voters/2+1)]
@@ -27,23 +26,23 @@ const LowerSoonAfter = 10 * time.Second
 // the timeout oscillate. Every voter keeps a Patience, because the leader may change. The zero value is ready to
 // use.
 type Patience struct {
-	last      time.Duration // the committed timeout at the last call of Observe
-	loweredAt time.Duration // when the timeout last fell from above Harmless; 0 = never, or it has risen since
-	doublings int
+	lastTimeout time.Duration // the committed timeout at the last call of Observe
+	loweredAt   time.Duration // when the timeout last fell from above Harmless; 0 = never, or it has risen since
+	doublings   int
 }
 
 // Observe records the committed heartbeat timeout, and returns how long to wait before lowering a timeout that is
 // above Harmless. now is a positive reading of any monotonic clock.
 func (p *Patience) Observe(now, committed time.Duration) time.Duration {
 	switch {
-	case committed < p.last && p.last > Harmless:
+	case committed < p.lastTimeout && p.lastTimeout > Harmless:
 		p.loweredAt = now
-	case committed <= max(p.last, Harmless), p.loweredAt == 0:
+	case committed <= max(p.lastTimeout, Harmless), p.loweredAt == 0:
 	case now-p.loweredAt < LowerAfter:
 		p.loweredAt, p.doublings = 0, min(p.doublings+1, 10)
 	default:
 		p.loweredAt, p.doublings = 0, 0
 	}
-	p.last = committed
+	p.lastTimeout = committed
 	return min(LowerSoonAfter<<p.doublings, LowerAfter)
 }

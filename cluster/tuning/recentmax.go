@@ -18,46 +18,46 @@ const (
 type RecentMax struct {
 	Window time.Duration // 0 = a minute; set it before the first use
 
-	mu       sync.Mutex
-	began    time.Time // start of the current window
-	now, old time.Duration
+	mu                      sync.Mutex
+	windowStart             time.Time // start of the current window
+	currentMax, previousMax time.Duration
 }
 
 // Add records a duration that was measured at the given time.
 func (r *RecentMax) Add(at time.Time, took time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.advance(at)
-	r.now = max(r.now, took)
+	r.rotateWindow(at)
+	r.currentMax = max(r.currentMax, took)
 }
 
 // Get returns the maximum as of the given time.
 func (r *RecentMax) Get(at time.Time) time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.advance(at)
-	return max(r.now, r.old)
+	r.rotateWindow(at)
+	return max(r.currentMax, r.previousMax)
 }
 
-func (r *RecentMax) advance(at time.Time) {
-	age, window := at.Sub(r.began), cmp.Or(r.Window, time.Minute)
+func (r *RecentMax) rotateWindow(at time.Time) {
+	age, window := at.Sub(r.windowStart), cmp.Or(r.Window, time.Minute)
 	if age < window {
 		return
 	}
-	r.old = 0
+	r.previousMax = 0
 	if age < 2*window {
-		r.old = r.now
+		r.previousMax = r.currentMax
 	}
-	r.began, r.now = at, 0
+	r.windowStart, r.currentMax = at, 0
 }
 
-// RepeatedMax is like [RecentMax], but tracks the longest duration that was reached twice. A single stall is not
-// worth a new heartbeat timeout: it costs at most one election, and so may the change. The second stall is
-// remembered only for the window [Brief].
+// RepeatedMax is like [RecentMax], but tracks the longest duration that was reached twice, and remembers it for
+// the window [Brief]. It ignores a single stall, which causes at most one election; changing the heartbeat
+// timeout could cause one too.
 type RepeatedMax struct {
-	mu                 sync.Mutex
-	last               time.Time // end of the last measurement
-	once, twice, fresh RecentMax
+	mu                                           sync.Mutex
+	lastEnd                                      time.Time // end of the last measurement
+	maxSeenOnce, maxSeenTwice, freshMaxSeenTwice RecentMax
 }
 
 // Add records a duration that ended at the given time. The part that overlaps the previous measurement is ignored,
@@ -65,23 +65,23 @@ type RepeatedMax struct {
 func (r *RepeatedMax) Add(at time.Time, took time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	took, r.last = min(took, at.Sub(r.last)), at
-	r.twice.Window, r.fresh.Window = Brief, Fresh
-	r.fresh.Add(at, min(took, r.once.Get(at)))
-	r.twice.Add(at, min(took, r.once.Get(at)))
-	r.once.Add(at, took)
+	took, r.lastEnd = min(took, at.Sub(r.lastEnd)), at
+	r.maxSeenTwice.Window, r.freshMaxSeenTwice.Window = Brief, Fresh
+	r.freshMaxSeenTwice.Add(at, min(took, r.maxSeenOnce.Get(at)))
+	r.maxSeenTwice.Add(at, min(took, r.maxSeenOnce.Get(at)))
+	r.maxSeenOnce.Add(at, took)
 }
 
 // Get returns the maximum as of the given time.
 func (r *RepeatedMax) Get(at time.Time) time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.twice.Get(at)
+	return r.maxSeenTwice.Get(at)
 }
 
 // GetFresh is like Get, for the window [Fresh].
 func (r *RepeatedMax) GetFresh(at time.Time) time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.fresh.Get(at)
+	return r.freshMaxSeenTwice.Get(at)
 }

@@ -21,26 +21,27 @@ import (
 
 // The heartbeat timeout must be at least each measurement times its factor.
 const (
-	writeFactor = 10 // an election takes several synced writes on both sides
-	tripFactor  = 10 // a vote takes one round trip, a lease several
-	// The timers of the leader and of a follower may be late at the same time. So 1/HeartbeatsSent + 2/lagFactor must
-	// stay below 2/3: after that fraction of the timeout, a follower starts to suspect its leader.
-	lagFactor = 5
+	writeFactor     = 10 // an election takes several synced writes on both sides
+	roundTripFactor = 10 // a vote takes one round trip, a lease several
+	// The timers of the leader and of a follower may be late at the same time. So 1/HeartbeatsSent +
+	// 2/timerLagFactor must stay below 2/3: after that fraction of the timeout, a follower starts to suspect its
+	// leader.
+	timerLagFactor = 5
 )
 
-// HeartbeatsSent is how many heartbeats a leader sends to each voter within the heartbeat
-// timeout. Each one costs both sides, also in an idle cluster.
+// HeartbeatsSent is how many heartbeats a leader sends to each voter within the heartbeat timeout. The number
+// is low, because heartbeats cost CPU even in an idle cluster.
 const HeartbeatsSent = 4
 
-// Stall is the delay from which a late timer means that the process was stopped rather
-// than busy. Measurements during a stall are ignored.
+// Stall is the timer delay at which the process counts as paused rather than busy. Measurements during such a
+// pause are ignored.
 const Stall = time.Second
 
 // LowerAfter is how long a heartbeat timeout of at most [Harmless] is kept after it is no longer needed.
 const LowerAfter = 10 * time.Minute
 
-// steps returns the allowed heartbeat timeouts, shortest first.
-func steps() [6]time.Duration {
+// allowedTimeouts returns the allowed heartbeat timeouts, shortest first.
+func allowedTimeouts() [6]time.Duration {
 	return [...]time.Duration{
 		Shortest, 300 * time.Millisecond, 600 * time.Millisecond, time.Second, 2500 * time.Millisecond, Longest,
 	}
@@ -54,7 +55,7 @@ const (
 
 // Step rounds d up to one of the allowed heartbeat timeouts, which are called steps. It returns at most [Longest].
 func Step(d time.Duration) time.Duration {
-	for _, step := range steps() {
+	for _, step := range allowedTimeouts() {
 		if step >= d {
 			return step
 		}
@@ -65,7 +66,7 @@ func Step(d time.Duration) time.Duration {
 // Below returns the next shorter allowed timeout, or [Shortest] if there is none.
 func Below(heartbeat time.Duration) time.Duration {
 	below := Shortest
-	for _, step := range steps() {
+	for _, step := range allowedTimeouts() {
 		if step < heartbeat {
 			below = step
 		}
@@ -103,8 +104,8 @@ func (m Measurements) Report() Report {
 		why      string
 	}{
 		{m.Write, writeFactor, "its slowest synced writes took %v"},
-		{m.Trip, tripFactor, "a round trip to " + m.Peer + " takes %v"},
-		{m.Lag, lagFactor, "its timers fire up to %v late"},
+		{m.Trip, roundTripFactor, "a round trip to " + m.Peer + " takes %v"},
+		{m.Lag, timerLagFactor, "its timers fire up to %v late"},
 	} {
 		if needed := time.Duration(int64(need.measured) * need.factor); needed > longest {
 			longest = needed
@@ -147,13 +148,13 @@ func LongestOf(votes []Vote) Vote {
 type Rule struct {
 	// Patience is how long a timeout above Harmless is kept after it is no longer needed. 0 = LowerSoonAfter.
 	Patience time.Duration
-	// Hurry lets a timeout of at most Harmless fall without a quiet time. The caller sets it when the lease was
-	// shortened, and Next clears it when it lowers the timeout for that reason.
+	// Hurry makes Next lower the timeout without the usual wait, if the timeout is at most Harmless. The caller
+	// sets it when the lease was shortened, and Next clears it after lowering.
 	Hurry bool
 
-	called      bool           // Next has been called before
-	excess      bool           // the committed timeout is longer than the votes ask for
-	excessSince placement.Time // when excess last became true
+	hasRun         bool           // Next has been called before
+	timeoutTooLong bool           // the committed timeout is longer than the votes ask for
+	tooLongSince   placement.Time // when timeoutTooLong last became true
 }
 
 // Next returns the heartbeat timeout to commit, with the reason if it differs from the committed one.
@@ -166,30 +167,30 @@ func (r *Rule) Next(now placement.Time, committed, running time.Duration, since 
 	longest := LongestOf(votes)
 	needed := Step(longest.Heartbeat)
 	reason := string(longest.Node) + ": " + longest.Why
-	first := !r.called
-	r.called = true
+	first := !r.hasRun
+	r.hasRun = true
 	switch {
 	case first && running > max(needed, committed, Harmless):
 		return running, "the leader was elected with it"
 	case needed > committed:
-		r.excess = false
+		r.timeoutTooLong = false
 		return needed, reason
 	case needed < committed && committed <= Harmless && r.Hurry:
 		r.Hurry = false
 		return needed, "the lease was shortened"
 	case needed == committed || missing:
-		r.excess = false
+		r.timeoutTooLong = false
 		return committed, ""
-	case !r.excess:
-		r.excess, r.excessSince = true, now
+	case !r.timeoutTooLong:
+		r.timeoutTooLong, r.tooLongSince = true, now
 	}
 	quiet := LowerAfter
 	if committed > Harmless {
 		quiet = max(r.Patience, LowerSoonAfter)
 	}
-	if now.Sub(r.excessSince) < quiet || now.Sub(since) < quiet {
+	if now.Sub(r.tooLongSince) < quiet || now.Sub(since) < quiet {
 		return committed, ""
 	}
-	r.excess = false
+	r.timeoutTooLong = false
 	return needed, fmt.Sprintf("for %v the majority needed no more (%s)", quiet, reason)
 }

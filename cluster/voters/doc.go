@@ -1,10 +1,9 @@
 // Package voters is a part of a Holdfast node: it plans which servers of the raft configuration vote, one change
 // at a time (docs/internals/rules.md#s16).
 //
-// The target is the largest odd number that exceeds neither MaxVoters nor the number of
-// member servers that vote or may vote, healthy or not, but at least the floor. So failures
-// do not reduce the number of voters. With three zones or more, the target is lower, down to
-// three, if otherwise one zone would have a majority of the votes.
+// The target number of voters is the largest odd number up to MaxVoters for which there are enough members that
+// vote or may vote. Unhealthy members count too, so failures do not reduce the target. The target is at least
+// Input.Floor. With three zones or more, it is lowered, down to three, to keep any zone from having a majority.
 //
 // A standby that has caught up replaces a dead voter. With an odd number of voters, the
 // dead one is demoted first; with an even number, the standby is promoted first. Either

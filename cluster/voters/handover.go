@@ -13,7 +13,7 @@ func Successor(in Input) (Server, bool) {
 	if to, ok := p.successor(); ok {
 		return to, true
 	}
-	if i := slices.IndexFunc(p.standbys, mayLead); i >= 0 && p.voters == 1 {
+	if i := slices.IndexFunc(p.standbys, mayLead); i >= 0 && p.voterCount == 1 {
 		return p.standbys[i], true
 	}
 	return Server{}, false
@@ -25,7 +25,7 @@ func mayLead(s Server) bool { return s.Healthy && s.CaughtUp && s.Remove == "" &
 // successor returns the voter to transfer leadership to. It prefers voters that may keep their votes; see Server.Unfit.
 func (p *plan) successor() (to Server, ok bool) {
 	for _, s := range p.servers {
-		if s.Member && s.Voter && s.ID != p.in.Leader && mayLead(s) && (!ok || to.Unfit != "" && s.Unfit == "") {
+		if s.Member && s.Voter && s.ID != p.input.Leader && mayLead(s) && (!ok || to.Unfit != "" && s.Unfit == "") {
 			to, ok = s, true
 		}
 	}
@@ -35,7 +35,7 @@ func (p *plan) successor() (to Server, ok bool) {
 // unfitVoter returns a voter that should hand over its vote. It returns the leader only if no other voter is unfit.
 func (p *plan) unfitVoter() (found Server, ok bool) {
 	for _, s := range p.servers {
-		if s.Member && s.Voter && s.Unfit != "" && s.Remove == "" && (!ok || found.ID == p.in.Leader) {
+		if s.Member && s.Voter && s.Unfit != "" && s.Remove == "" && (!ok || found.ID == p.input.Leader) {
 			found, ok = s, true
 		}
 	}
@@ -55,14 +55,14 @@ func (p *plan) handOverLead() (Change, bool) {
 	return Change{Transfer, to.ID, reason}, true
 }
 
-// handOverVote promotes a standby in place of an unfit voter, which shrink then demotes.
-func (p *plan) handOverVote() (Change, bool) {
+// replaceUnfit promotes a standby in place of an unfit voter, which demoteExcess then demotes.
+func (p *plan) replaceUnfit() (Change, bool) {
 	s, ok := p.unfitVoter()
-	if !ok || p.voters%2 == 0 {
+	if !ok || p.voterCount%2 == 0 {
 		return Change{}, false
 	}
 	for _, standby := range p.standbys {
-		if s.ID != p.in.Leader || mayLead(standby) { // the leader keeps its vote until it has a successor
+		if s.ID != p.input.Leader || mayLead(standby) { // the leader keeps its vote until it has a successor
 			return Change{Promote, standby.ID, fmt.Sprintf("it replaces %s: %s", s.ID, s.Unfit)}, true
 		}
 	}

@@ -63,20 +63,21 @@ type Change struct {
 }
 
 // Target returns the desired number of voters.
-func Target(in Input) int { return newPlan(in).target }
+func Target(in Input) int { return newPlan(in).targetVoters }
 
-func floorOdd(n int) int { return n - (n+1)%2 }
+func roundDownToOdd(n int) int { return n - (n+1)%2 }
 
 // Plan returns the next change, or false if nothing needs to change. It must be called again once
 // the change is committed. Without a majority of healthy voters, which could not commit a
 // change, it returns false.
 func Plan(in Input) (Change, bool) {
 	p := newPlan(in)
-	if !p.hasQuorum(0, 0) {
+	if !p.hasQuorumAfter(0, 0) {
 		return Change{}, false
 	}
 	for _, step := range []func() (Change, bool){
-		p.removeLeaving, p.add, p.handOverLead, p.handOverVote, p.shrink, p.fill, p.replaceDead, p.expire, p.spread,
+		p.removeLeaving, p.addNewServer, p.handOverLead, p.replaceUnfit, p.demoteExcess,
+		p.fillVoterSeats, p.replaceDead, p.removeLongDead, p.spreadOverZones,
 	} {
 		if change, ok := step(); ok {
 			return change, true
@@ -87,20 +88,20 @@ func Plan(in Input) (Change, bool) {
 
 // plan is the sorted input with derived counts.
 type plan struct {
-	in                 Input
+	input              Input
 	servers            []Server // by id
 	leader             Server
-	target             int
+	targetVoters       int
 	canSurviveZoneLoss bool // healthy servers can form a set of voters that survives the loss of any zone
-	voters             int
-	healthy            int      // healthy voters
-	zones              byZone   // voters by zone
-	standbys           []Server // servers that may be promoted, best first
+	voterCount         int
+	healthyVoters      int        // healthy voters
+	votersByZone       zoneCounts // voters by zone
+	standbys           []Server   // servers that may be promoted, best first
 }
 
 func newPlan(in Input) *plan {
-	p := &plan{in: in, zones: byZone{}}
-	staying := byZone{} // voters that are not about to be replaced
+	p := &plan{input: in, votersByZone: zoneCounts{}}
+	staying := zoneCounts{} // voters that are not about to be replaced
 	p.servers = slices.Clone(in.Servers)
 	slices.SortFunc(p.servers, func(a, b Server) int { return cmp.Compare(a.ID, b.ID) })
 	for i := range p.servers {
@@ -112,13 +113,13 @@ func newPlan(in Input) *plan {
 		if !s.Member || !s.Voter {
 			continue
 		}
-		p.voters++
-		p.zones[s.Zone]++
+		p.voterCount++
+		p.votersByZone[s.Zone]++
 		if s.Remove == "" && s.Unfit == "" && s.DeadFor == 0 {
 			staying[s.Zone]++
 		}
 		if s.Healthy {
-			p.healthy++
+			p.healthyVoters++
 		}
 	}
 	for _, s := range p.servers {
@@ -127,8 +128,8 @@ func newPlan(in Input) *plan {
 		}
 	}
 	p.setTarget()
-	next := min(p.target, floorOdd(p.voters+2))
-	overloadsZone := func(s Server) bool { return p.overloadsZone(staying[s.Zone]+1, next) }
+	next := min(p.targetVoters, roundDownToOdd(p.voterCount+2))
+	overloadsZone := func(s Server) bool { return p.isZoneMajority(staying[s.Zone]+1, next) }
 	slices.SortStableFunc(p.standbys, func(a, b Server) int {
 		return cmp.Or(compareBools(overloadsZone(a), overloadsZone(b)), compareBools(a.isLastResort(), b.isLastResort()),
 			cmp.Compare(staying[a.Zone], staying[b.Zone]))
@@ -138,25 +139,25 @@ func newPlan(in Input) *plan {
 
 // mayPromote reports whether s is a standby that can take a vote.
 func (p *plan) mayPromote(s Server) bool {
-	stable := s.StableFor >= p.in.StabilizationTime || p.voters < p.in.Floor
+	stable := s.StableFor >= p.input.StabilizationTime || p.voterCount < p.input.Floor
 	allowed := s.Remove == "" && s.Unfit == "" && !s.Away
 	return s.Member && !s.Voter && s.Healthy && s.CaughtUp && allowed && stable
 }
 
-// hasQuorum reports whether the healthy voters would be a majority after the given
-// changes to the number of voters and of healthy voters.
-func (p *plan) hasQuorum(voters, healthy int) bool {
-	voters, healthy = p.voters+voters, p.healthy+healthy
+// hasQuorumAfter reports whether the healthy voters would be a majority after the given changes to the number
+// of voters and of healthy voters.
+func (p *plan) hasQuorumAfter(voters, healthy int) bool {
+	voters, healthy = p.voterCount+voters, p.healthyVoters+healthy
 	return voters > 0 && healthy > voters/2
 }
 
-// canLose reports whether the healthy voters remain a majority without s.
-func (p *plan) canLose(s Server) bool {
+// keepsQuorumWithout reports whether the healthy voters remain a majority without s.
+func (p *plan) keepsQuorumWithout(s Server) bool {
 	switch {
-	case s.ID == p.in.Leader:
+	case s.ID == p.input.Leader:
 		return false
 	case s.Voter && s.Healthy:
-		return p.hasQuorum(-1, -1)
+		return p.hasQuorumAfter(-1, -1)
 	}
 	return true
 }
@@ -171,16 +172,16 @@ func (p *plan) removeLeaving() (Change, bool) {
 	}
 	slices.SortStableFunc(leaving, func(a, b Server) int { return cmp.Compare(removalOrder(a), removalOrder(b)) })
 	for _, s := range leaving {
-		if s.ID == p.in.Leader {
+		if s.ID == p.input.Leader {
 			if to, ok := p.successor(); ok {
 				return Change{Transfer, to.ID, fmt.Sprintf("leader %s must leave: %s", s.ID, s.Remove)}, true
 			}
 			continue
 		}
-		if s.Voter && s.Healthy && p.voters%2 == 1 && len(p.standbys) > 0 && p.hasQuorum(1, 1) {
+		if s.Voter && s.Healthy && p.voterCount%2 == 1 && len(p.standbys) > 0 && p.hasQuorumAfter(1, 1) {
 			return Change{Promote, p.standbys[0].ID, fmt.Sprintf("it replaces %s, which must leave: %s", s.ID, s.Remove)}, true
 		}
-		if p.canLose(s) {
+		if p.keepsQuorumWithout(s) {
 			return Change{Remove, s.ID, s.Remove}, true
 		}
 	}
@@ -197,8 +198,8 @@ func removalOrder(s Server) int {
 	return 2
 }
 
-// add adds a server that asked to join, without a vote.
-func (p *plan) add() (Change, bool) {
+// addNewServer adds a server that asked to join, without a vote.
+func (p *plan) addNewServer() (Change, bool) {
 	for _, s := range p.servers {
 		if !s.Member && s.Healthy && s.Remove == "" {
 			return Change{AddNonvoter, s.ID, "a new server starts without a vote"}, true
@@ -207,22 +208,22 @@ func (p *plan) add() (Change, bool) {
 	return Change{}, false
 }
 
-// fill promotes standbys while voters are missing. An even number of voters tolerates no
-// more failures than the odd number below it. So if the number is odd, it promotes only
-// if a second standby can follow, except below the floor.
-func (p *plan) fill() (Change, bool) {
-	if p.voters >= p.target || len(p.standbys) == 0 || !p.hasQuorum(1, 1) {
+// fillVoterSeats promotes a standby if there are too few voters. Four voters tolerate no more failures than
+// three, so an odd number grows only if two standbys are ready. Below Input.Floor, one standby is enough.
+func (p *plan) fillVoterSeats() (Change, bool) {
+	if p.voterCount >= p.targetVoters || len(p.standbys) == 0 || !p.hasQuorumAfter(1, 1) {
 		return Change{}, false
 	}
-	// Treat an unhealthy voter that the state does not list as dead: it may have been removed just before the last
-	// leader failed. If the standbys were promoted now, none would be left to replace it.
+	// An unhealthy voter that is missing from the state counts as dead: it may have been removed just before the
+	// last leader failed. If the standbys were promoted now, none would be left to replace it.
 	unknown := func(s Server) bool { return s.Voter && s.Unannounced && !s.Healthy }
 	_, dead := p.longestDeadVoter()
 	dead = dead || slices.ContainsFunc(p.servers, unknown)
-	if p.voters%2 == 1 && p.voters >= p.in.Floor && (len(p.standbys) < 2 || p.standbys[1].isLastResort() || dead) {
+	if p.voterCount%2 == 1 && p.voterCount >= p.input.Floor &&
+		(len(p.standbys) < 2 || p.standbys[1].isLastResort() || dead) {
 		return Change{}, false
 	}
-	reason := fmt.Sprintf("%d of %d voters", p.voters, p.target)
+	reason := fmt.Sprintf("%d of %d voters", p.voterCount, p.targetVoters)
 	return Change{Promote, p.standbys[0].ID, reason}, true
 }
 
@@ -231,7 +232,7 @@ func (p *plan) fill() (Change, bool) {
 func (p *plan) longestDeadVoter() (Server, bool) {
 	var dead []Server
 	for _, s := range p.servers {
-		if s.Member && s.Voter && !s.Healthy && s.DeadFor > 0 && s.DeadFor >= p.in.StabilizationTime {
+		if s.Member && s.Voter && !s.Healthy && s.DeadFor > 0 && s.DeadFor >= p.input.StabilizationTime {
 			dead = append(dead, s)
 		}
 	}
@@ -241,50 +242,52 @@ func (p *plan) longestDeadVoter() (Server, bool) {
 	return slices.MaxFunc(dead, func(a, b Server) int { return cmp.Compare(a.DeadFor, b.DeadFor) }), true
 }
 
-// replaceDead demotes a dead voter that a standby can replace; fill then promotes the
-// standby. With an even number of voters, fill has already done so.
+// replaceDead demotes a dead voter that a standby can replace; fillVoterSeats then promotes the standby. With
+// an even number of voters, fillVoterSeats has already done so.
 func (p *plan) replaceDead() (Change, bool) {
 	dead, ok := p.longestDeadVoter()
-	if !ok || len(p.standbys) == 0 || p.voters%2 == 0 || !p.canLose(dead) {
+	if !ok || len(p.standbys) == 0 || p.voterCount%2 == 0 || !p.keepsQuorumWithout(dead) {
 		return Change{}, false
 	}
 	reason := fmt.Sprintf("dead for %v", dead.DeadFor)
-	if next := p.standbys[0]; next.Zone == dead.Zone || !p.overloadsZone(p.zones[next.Zone]+1, p.voters) {
+	if next := p.standbys[0]; next.Zone == dead.Zone || !p.isZoneMajority(p.votersByZone[next.Zone]+1, p.voterCount) {
 		reason += ", " + next.ID + " replaces it"
 	}
 	return Change{Demote, dead.ID, reason}, true
 }
 
-// shrink demotes voters while there are too many: dead ones first, then unfit ones, then
+// demoteExcess demotes voters while there are too many: dead ones first, then unfit ones, then
 // those in the zone with the most voters.
-func (p *plan) shrink() (Change, bool) {
-	want := p.target
-	if s, ok := p.unfitVoter(); ok && s.ID != p.in.Leader && p.voters%2 == 0 {
-		want = min(want, max(p.voters-1, p.in.Floor)) // a standby has just been promoted in place of the unfit voter
+func (p *plan) demoteExcess() (Change, bool) {
+	want := p.targetVoters
+	if s, ok := p.unfitVoter(); ok && s.ID != p.input.Leader && p.voterCount%2 == 0 {
+		want = min(want, max(p.voterCount-1, p.input.Floor)) // a standby has just been promoted in place of the unfit voter
 	}
-	if p.voters <= want {
+	if p.voterCount <= want {
 		return Change{}, false
 	}
 	var spare []Server
 	for _, s := range p.servers {
-		if s.Member && s.Voter && s.Remove == "" && p.canLose(s) {
+		if s.Member && s.Voter && s.Remove == "" && p.keepsQuorumWithout(s) {
 			spare = append(spare, s)
 		}
 	}
 	if len(spare) == 0 {
 		return Change{}, false
 	}
-	overloadsZone := func(s Server) bool { return p.overloadsZone(p.zones[s.Zone], floorOdd(p.voters-1)) }
+	overloadsZone := func(s Server) bool {
+		return p.isZoneMajority(p.votersByZone[s.Zone], roundDownToOdd(p.voterCount-1))
+	}
 	worst := slices.MaxFunc(spare, func(a, b Server) int {
 		return cmp.Or(compareBools(!a.Healthy, !b.Healthy), cmp.Compare(a.DeadFor, b.DeadFor),
 			compareBools(a.Unfit != "", b.Unfit != ""), compareBools(overloadsZone(a), overloadsZone(b)),
 			compareBools(a.Away, b.Away), compareBools(a.isLastResort(), b.isLastResort()),
-			cmp.Compare(p.zones[a.Zone], p.zones[b.Zone]), cmp.Compare(a.ID, b.ID))
+			cmp.Compare(p.votersByZone[a.Zone], p.votersByZone[b.Zone]), cmp.Compare(a.ID, b.ID))
 	})
-	reason := fmt.Sprintf("%d voters, %d needed", p.voters, want)
-	if votes := p.zones[worst.Zone]; p.canSurviveZoneLoss && 2*votes >= p.voters {
+	reason := fmt.Sprintf("%d voters, %d needed", p.voterCount, want)
+	if votes := p.votersByZone[worst.Zone]; p.canSurviveZoneLoss && 2*votes >= p.voterCount {
 		reason = fmt.Sprintf("zone %q has %d of %d voters, so its loss would stop the cluster",
-			worst.Zone, votes, p.voters)
+			worst.Zone, votes, p.voterCount)
 	}
 	return Change{Demote, worst.ID, cmp.Or(worst.Unfit, reason)}, true
 }
@@ -300,20 +303,21 @@ func compareBools(a, b bool) int {
 	return -1
 }
 
-// expire removes a server that has been dead for DeadServerTimeout, unless the number of
+// removeLongDead removes a server that has been dead for DeadServerTimeout, unless the number of
 // voters would fall below the floor.
-func (p *plan) expire() (Change, bool) {
-	if p.in.DeadServerTimeout <= 0 {
+func (p *plan) removeLongDead() (Change, bool) {
+	if p.input.DeadServerTimeout <= 0 {
 		return Change{}, false
 	}
 	for _, s := range p.servers {
-		if !s.Member || s.Healthy || s.DeadFor < p.in.DeadServerTimeout || !p.canLose(s) {
+		if !s.Member || s.Healthy || s.DeadFor < p.input.DeadServerTimeout || !p.keepsQuorumWithout(s) {
 			continue
 		}
-		if s.Voter && p.voters-1 < p.in.Floor {
+		if s.Voter && p.voterCount-1 < p.input.Floor {
 			continue
 		}
-		return Change{Remove, s.ID, fmt.Sprintf("dead for %v, dead_server_timeout is %v", s.DeadFor, p.in.DeadServerTimeout)}, true
+		return Change{Remove, s.ID, fmt.Sprintf("dead for %v, dead_server_timeout is %v",
+			s.DeadFor, p.input.DeadServerTimeout)}, true
 	}
 	return Change{}, false
 }

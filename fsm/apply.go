@@ -47,7 +47,7 @@ func (m *Machine) applyBatch(index, term uint64, b *Batch) []Result {
 		if t.entry != nil {
 			t.entry.actor = t.op.Actor
 		}
-		results[i] = t.run()
+		results[i] = t.applyOrReplay()
 	}
 	if m.onEntry != nil { // before publish, so that the history is never behind a view
 		m.onEntry(s.endEntry())
@@ -69,11 +69,12 @@ type tx struct {
 	batch *Batch
 	op    *Op
 
-	touched []workerChange // the workers whose chains op has changed; see flushWorkers
+	changedWorkers []workerChange // the workers whose chains op has changed; see flushWorkerChanges
 }
 
-// run answers a repeated request from the request table, and applies any other operation.
-func (t *tx) run() Result {
+// applyOrReplay applies the operation. If the operation is a retry of a client's request, it returns the
+// remembered answer instead.
+func (t *tx) applyOrReplay() Result {
 	req := t.op.Request
 	if req.Key == "" {
 		return t.applyAndAudit()
@@ -85,7 +86,7 @@ func (t *tx) run() Result {
 		return refuse(placement.Overloaded, "the request table is full; wait for request_ttl (%v) and retry", t.config.RequestTTL)
 	}
 	r := t.applyAndAudit()
-	t.remember(req, r)
+	t.rememberAnswer(req, r)
 	return r
 }
 
@@ -94,15 +95,15 @@ func (t *tx) applyAndAudit() Result {
 	var old auditSubject
 	client := t.op.isAudited()
 	if client {
-		old = t.captureSubject()
+		old = t.captureAuditSubject()
 	}
 	r := t.apply()
-	t.flushWorkers()
+	t.flushWorkerChanges()
 	if client && r.OK() {
-		t.recordAct(&old)
+		t.auditOperation(&old)
 	}
 	if r.OK() {
-		t.finishSearches()
+		t.finishVersionSearches()
 	}
 	r.Revision, r.Detail = t.rev, truncate(r.Detail)
 	return r
@@ -121,11 +122,11 @@ func (t *tx) apply() Result {
 		return refuse(placement.NotReady, "the cluster has not been founded yet; retry in a moment")
 	}
 	op, known := operationOf(t.op.Body.kind())
-	if !known { // DecodeBatch refuses it
+	if !known { // cannot happen: DecodeBatch refuses unknown kinds
 		return refuse(placement.Unsupported, "operation of kind %d has no effect", t.op.Body.kind())
 	}
 	if t.pools.all.Len() > 0 {
-		if verdict := t.checkHasCopies(); !verdict.OK() {
+		if verdict := t.checkNotPoolChain(); !verdict.OK() {
 			return refused(verdict)
 		}
 	}
@@ -189,7 +190,7 @@ func (t *tx) putConfig(b *PutConfig) Result {
 	c.LoadHalfLife = cmp.Or(c.LoadHalfLife, t.config.LoadHalfLife)
 	if c = c.AtLevel(t.level); c != t.config {
 		if c.EvictShare != t.config.EvictShare {
-			t.flows = nil // these counts were taken under the old evict_share
+			t.scoreFlows = nil // these counts were taken under the old evict_share
 		}
 		t.config = c
 		t.timersUntil = max(t.timersUntil, t.now.Add(max(c.Cooldown, c.ConstraintCooldown))) // cooldowns may have grown
@@ -221,8 +222,8 @@ func (t *tx) thaw(*Thaw) Result {
 }
 
 func (t *tx) resumeRepair(*ResumeRepair) Result {
-	if t.pause != nil {
-		t.pause = nil
+	if t.repairPause != nil {
+		t.repairPause = nil
 		t.bumpConfigGen()
 	}
 	return Result{}
@@ -253,7 +254,7 @@ func (t *tx) raiseLevel(b *RaiseLevel) Result {
 	t.level = b.Level
 	t.raiseLeaseMax()
 	for _, s := range t.unlisted.all() {
-		t.updateForeign(s.Chain)
+		t.updateForeignNodes(s.Chain)
 	}
 	t.bumpConfigGen()
 	if isNew && t.level >= feature.Told {
@@ -272,8 +273,8 @@ func raisedConfig(c placement.Config, from, to int) placement.Config {
 }
 
 func (t *tx) releaseGuard(*ReleaseGuard) Result {
-	if t.guard != nil {
-		t.guard = nil
+	if t.restoreGuard != nil {
+		t.restoreGuard = nil
 		t.bumpConfigGen()
 		t.adoptAfterGuard()
 	}
@@ -297,8 +298,8 @@ func (t *tx) setHeartbeat(b *SetHeartbeat) Result {
 	return Result{}
 }
 
-// force queues an operator's move. The scheduler opens it when it can.
-func (t *tx) force(b *Force) Result {
+// queueForcedMove queues an operator's move. The scheduler opens it when it can.
+func (t *tx) queueForcedMove(b *Force) Result {
 	c := t.chain(b.Chain)
 	if c == nil {
 		return unknownChain(b.Chain)
@@ -314,28 +315,28 @@ func (t *tx) force(b *Force) Result {
 		if verdict := v.EligibleTarget(c, b.To); !verdict.OK() {
 			return refused(verdict)
 		}
-		if verdict := mayIsolateForced(&v, c, b); !verdict.OK() {
+		if verdict := checkForcedIsolation(&v, c, b); !verdict.OK() {
 			return refused(verdict)
 		}
 	}
-	for i := range t.forced {
-		if t.forced[i].Chain == b.Chain {
+	for i := range t.forcedMoves {
+		if t.forcedMoves[i].Chain == b.Chain {
 			return refuse(placement.MoveOpen, "a forced move of chain %s is queued already", b.Chain)
 		}
 	}
-	if len(t.forced) >= ForcedMax {
-		return refuse(placement.Overloaded, "%d forced moves are queued already", len(t.forced))
+	if len(t.forcedMoves) >= ForcedMax {
+		return refuse(placement.Overloaded, "%d forced moves are queued already", len(t.forcedMoves))
 	}
-	t.forced = append(t.forced[:len(t.forced):len(t.forced)], placement.Forced{
+	t.forcedMoves = append(t.forcedMoves[:len(t.forcedMoves):len(t.forcedMoves)], placement.Forced{
 		ID: t.nextRevision(), Chain: b.Chain, From: b.From, To: b.To,
 		Actor: t.op.Actor, Reason: t.op.Reason, Expires: t.now.Add(t.config.ForcedTTL),
 	})
 	return Result{Chain: c}
 }
 
-// mayIsolateForced checks that a forced move to a named node can satisfy the chain's Spec.Isolate. If the
+// checkForcedIsolation checks that a forced move to a named node can satisfy the chain's Spec.Isolate. If the
 // move names no victim, it is enough that the eviction of any one holder would.
-func mayIsolateForced(v *placement.View, c *placement.Chain, b *Force) placement.Verdict {
+func checkForcedIsolation(v *placement.View, c *placement.Chain, b *Force) placement.Verdict {
 	for i := 0; b.From == "" && i < len(c.Holders); i++ {
 		if v.Isolated(c, c.Holders[i].Node, v.Node(b.To)) {
 			return placement.Verdict{}

@@ -9,22 +9,23 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// A chain adopts copies that nodes already have: all of them when the chain is created, and
-// later reported ones as long as the chain has never had a copy.
+// A chain can adopt copies that are already on the nodes' disks, instead of starting empty. A new chain
+// adopts the copies that nodes have reported so far. It can also adopt copies that are reported later, as
+// long as it has never had a ready copy.
 
-// adopt adds a holder for a copy that node already has. The holder gets a new epoch, so
-// that a drop of the old one cannot affect it. The node finds the bytes in place and
-// reports ready at once.
-func (t *tx) adopt(old *placement.Chain, node placement.NodeID) {
+// adoptOnNode makes a node a holder of the chain, using a copy that is already on the node's disk. The
+// holder gets a new epoch, so that a delayed order to drop the old epoch cannot delete the copy. The node
+// has nothing to pull, and reports ready at once.
+func (t *tx) adoptOnNode(old *placement.Chain, node placement.NodeID) {
 	c := old.Clone()
 	c.Holders = append(c.Holders, placement.Holder{Node: node, Phase: placement.Ready, Since: t.now})
 	t.pullAgain(c, &c.Holders[len(c.Holders)-1])
-	t.drainAgain(node)
+	t.resumeDrain(node)
 	t.putChain(c)
 }
 
-// drainAgain sets a drained node back to draining because it has adopted a copy.
-func (s *state) drainAgain(id placement.NodeID) {
+// resumeDrain sets a drained node back to draining because it has adopted a copy.
+func (s *state) resumeDrain(id placement.NodeID) {
 	if old := s.node(id); old != nil && old.Eligibility == placement.Drained && s.level >= feature.Adoption {
 		n := *old
 		n.Eligibility = placement.Draining
@@ -32,29 +33,29 @@ func (s *state) drainAgain(id placement.NodeID) {
 	}
 }
 
-// adoptReported lets a chain that has never had a copy adopt the reported ones, unless they
-// differ.
-func (t *tx) adoptReported(id placement.ChainID) {
+// adoptReportedCopies lets a chain that has never had a ready copy adopt the copies that nodes have
+// reported. It does nothing if only an operator can choose between those copies.
+func (t *tx) adoptReportedCopies(id placement.ChainID) {
 	old := t.nonPoolChain(id)
-	if old == nil || old.EverReady || old.Spec.Acks != nil || t.guard != nil {
+	if old == nil || old.EverReady || old.Spec.Acks != nil || t.restoreGuard != nil {
 		return
 	}
-	// Ignore copies without content that this cluster made, if others have data: they were
-	// meant to be the chain's first copy.
-	hasAcks := func(s UnlistedCopy) bool { return s.Data != "" }
-	all := slices.DeleteFunc(t.unlisted.usable(id, t.tombstones), hasAcks)
-	all = withoutUnlessAll(all, func(s UnlistedCopy) bool { return s.madeByCluster() && s.SHA256 == "" })
-	if copies, verdict := chooseCopies(all, id, ""); verdict.OK() && len(copies) > 0 && t.adapterWith(copies) == "" {
+	// Ignore database copies. Also ignore copies without a hash that a Holdfast cluster made, unless there are
+	// no others: such a copy was created as the chain's empty first copy.
+	isDatabaseCopy := func(s UnlistedCopy) bool { return s.Data != "" }
+	all := slices.DeleteFunc(t.unlisted.usableCopies(id, t.tombstones), isDatabaseCopy)
+	all = deleteUnlessAllMatch(all, func(s UnlistedCopy) bool { return s.madeByCluster() && s.SHA256 == "" })
+	if copies, verdict := chooseCopies(all, id, ""); verdict.OK() && len(copies) > 0 && t.findAdapterNode(copies) == "" {
 		c := old.Clone()
 		t.adoptCopies(c, copies)
-		t.noteAdopted(c, copies[0], false)
+		t.noteAdoptedContent(c, copies[0], false)
 		t.putChain(c)
 	}
 }
 
-// adapterWith returns a node that has one of the copies and runs an adapter, or "". An adapter's copy
+// findAdapterNode returns a node that has one of the copies and runs an adapter, or "". An adapter's copy
 // belongs to a database, so an ordinary chain cannot adopt it.
-func (t *tx) adapterWith(copies []UnlistedCopy) placement.NodeID {
+func (t *tx) findAdapterNode(copies []UnlistedCopy) placement.NodeID {
 	for _, s := range copies {
 		if t.level >= placement.ReplicationLevel && t.node(s.Node).HasAdapter() {
 			return s.Node
@@ -63,52 +64,54 @@ func (t *tx) adapterWith(copies []UnlistedCopy) placement.NodeID {
 	return ""
 }
 
-// adoptAfterGuard lets the chains that were created under a restore guard adopt the copies
-// that nodes have reported, once the guard has ended. This happens before any chain gets an
-// empty first copy, which would make the real ones superfluous.
+// adoptAfterGuard runs the adoptions that the restore guard has postponed, if the guard has ended. They
+// must run before the scheduler gives a new chain an empty first copy. Otherwise the empty copy would count
+// as current, and the existing data as surplus.
 func (t *tx) adoptAfterGuard() {
-	if t.guard != nil || t.level < feature.Adoption {
+	if t.restoreGuard != nil || t.level < feature.Adoption {
 		return
 	}
 	for _, s := range t.unlisted.all() {
-		t.adoptReported(s.Chain)
-		t.updateForeign(s.Chain)
+		t.adoptReportedCopies(s.Chain)
+		t.updateForeignNodes(s.Chain)
 	}
 }
 
-// adoptable returns the copies that a chain can adopt. See chooseCopies.
-func (u unlistedCopies) adoptable(
+// adoptableCopies returns the copies that a chain can adopt. See chooseCopies.
+func (u unlistedCopies) adoptableCopies(
 	id placement.ChainID, from placement.NodeID, deleted tombstones,
 ) ([]UnlistedCopy, placement.Verdict) {
 	empty := func(s UnlistedCopy) bool { return s.madeByCluster() && s.SHA256 == "" && s.SizeBytes == 0 }
-	return chooseCopies(withoutUnlessAll(u.usable(id, deleted), empty), id, from)
+	return chooseCopies(deleteUnlessAllMatch(u.usableCopies(id, deleted), empty), id, from)
 }
 
-// withoutUnlessAll returns all copies except those for which ignore returns true. If it would ignore
-// every copy, without returns them all.
-func withoutUnlessAll(all []UnlistedCopy, ignore func(UnlistedCopy) bool) []UnlistedCopy {
+// deleteUnlessAllMatch deletes the copies for which ignore returns true. If that would leave no copy, it
+// returns the list unchanged.
+func deleteUnlessAllMatch(all []UnlistedCopy, ignore func(UnlistedCopy) bool) []UnlistedCopy {
 	if slices.ContainsFunc(all, func(s UnlistedCopy) bool { return !ignore(s) }) {
 		return slices.DeleteFunc(all, ignore)
 	}
 	return all
 }
 
-// usable returns the copies of a chain, except those to be discarded and those of a deleted
-// chain with the same id.
-func (u unlistedCopies) usable(id placement.ChainID, deleted tombstones) []UnlistedCopy {
-	return slices.DeleteFunc(u.of(id), func(s UnlistedCopy) bool {
-		return s.Verdict == CopyDiscard || s.isDeleted(deleted)
+// usableCopies returns a chain's unlisted copies. It omits copies that are to be discarded, and copies left
+// by a deleted chain with the same id.
+func (u unlistedCopies) usableCopies(id placement.ChainID, deleted tombstones) []UnlistedCopy {
+	return slices.DeleteFunc(u.ofChain(id), func(s UnlistedCopy) bool {
+		return s.Verdict == CopyDiscard || s.isOfDeletedChain(deleted)
 	})
 }
 
-// chooseCopies returns the copies that a chain can adopt: at most one per node, all with the same bytes. If
-// the copies differ, or have no hashes to compare, the argument from must name the node with the right one.
-// The exception is versions that one cluster made in a known order, of which the newest wins.
+// chooseCopies selects the copies that a chain can adopt: at most one per node, all with the same bytes.
+//
+// If the copies are versions that one cluster made in a known order, the newest wins. If they differ in any
+// other way, or have no hashes to compare, an operator must choose. The argument from is the node that the
+// operator chose, or "".
 func chooseCopies(all []UnlistedCopy, id placement.ChainID, from placement.NodeID) ([]UnlistedCopy, placement.Verdict) {
 	var chosen *UnlistedCopy
 	for i := range all {
 		if s := &all[i]; from == "" && chosen == nil || s.Node == from {
-			chosen = s // the last one on a node is the newest
+			chosen = s // a node's last copy in the list is its newest
 		}
 	}
 	switch {
@@ -117,26 +120,27 @@ func chooseCopies(all []UnlistedCopy, id placement.ChainID, from placement.NodeI
 	case chosen == nil:
 		return nil, placement.Verdict{}
 	}
-	right := *chosen
-	choice := slices.DeleteFunc(slices.Clone(all), func(s UnlistedCopy) bool { return from != "" && s.Node != from })
-	mixed := slices.ContainsFunc(choice, func(s UnlistedCopy) bool { return s.Origin != right.Origin })
-	if mixed && from != "" { // choose one origin, preferably this cluster
-		right = slices.MinFunc(choice, func(a, b UnlistedCopy) int { return strings.Compare(a.Origin, b.Origin) })
-		choice = slices.DeleteFunc(choice, func(s UnlistedCopy) bool { return s.Origin != right.Origin })
+	winner := *chosen
+	candidates := slices.DeleteFunc(slices.Clone(all), func(s UnlistedCopy) bool { return from != "" && s.Node != from })
+	mixedOrigins := slices.ContainsFunc(candidates, func(s UnlistedCopy) bool { return s.Origin != winner.Origin })
+	if mixedOrigins && from != "" { // choose one origin, preferably this cluster
+		winner = slices.MinFunc(candidates, func(a, b UnlistedCopy) int { return strings.Compare(a.Origin, b.Origin) })
+		candidates = slices.DeleteFunc(candidates, func(s UnlistedCopy) bool { return s.Origin != winner.Origin })
 	}
-	latest, ordered := newestCopy(choice)
-	unknown := slices.ContainsFunc(all, func(s UnlistedCopy) bool { return !s.madeByCluster() })
-	ordered = ordered && (from != "" || (!unknown && !mixed))
+	latest, ordered := newestCopy(candidates)
+	unknownOrigin := slices.ContainsFunc(all, func(s UnlistedCopy) bool { return !s.madeByCluster() })
+	ordered = ordered && (from != "" || (!unknownOrigin && !mixedOrigins))
 	if ordered {
-		right = latest
+		winner = latest
 	}
-	same := func(s UnlistedCopy) bool { return s == right || s.SHA256 != "" && s.SHA256 == right.SHA256 }
-	if i := slices.IndexFunc(all, func(s UnlistedCopy) bool { return !same(s) }); i >= 0 && from == "" && !ordered {
+	matchesWinner := func(s UnlistedCopy) bool { return s == winner || s.SHA256 != "" && s.SHA256 == winner.SHA256 }
+	if i := slices.IndexFunc(all, func(s UnlistedCopy) bool { return !matchesWinner(s) }); i >= 0 && from == "" &&
+		!ordered {
 		return nil, placement.Refuse(placement.CopiesDiffer,
 			"chain %s exists on several nodes with different or unknown content: %s; say which is right (--from NODE)",
 			id, describeCopies(all))
 	}
-	copies := slices.DeleteFunc(all, func(s UnlistedCopy) bool { return !same(s) })
+	copies := slices.DeleteFunc(all, func(s UnlistedCopy) bool { return !matchesWinner(s) })
 	return slices.CompactFunc(copies, func(a, b UnlistedCopy) bool { return a.Node == b.Node }), placement.Verdict{}
 }
 
@@ -156,58 +160,58 @@ func describeCopies(copies []UnlistedCopy) string {
 	return b.String()
 }
 
-// adoptCopies adopts existing copies: their hash and size become the chain's content. It adds
-// up to desired of them as holders, preferring nodes that are alive; the others stay
-// unlisted. c must be a writable clone.
+// adoptCopies makes existing, identical copies the data of a chain: their hash and size become the chain's
+// content. Their nodes become holders, alive nodes first, until the chain has its desired number of copies.
+// The remaining copies stay unlisted. c must be a writable clone.
 func (t *tx) adoptCopies(c *placement.Chain, copies []UnlistedCopy) {
-	t.endAdoption(c.ID)
-	first := !c.EverReady
+	t.cancelAdoptions(c.ID)
+	hadNoCopy := !c.EverReady
 	c.EverReady, c.Content = true, nil
-	// An external runner may report neither hash nor size for a copy that has data. Only
-	// the file store knows that a copy is empty, and its copies never have epoch 0.
+	// A copy with epoch 0 counts as content even without a hash or size, because an external runner may report
+	// neither. Only the built-in store knows for sure that a copy is empty, and it never reports epoch 0.
 	if s := copies[0]; s.SHA256 != "" || s.Foreign && (s.SizeBytes > 0 || s.Epoch == 0) {
 		c.Content = &placement.Content{Version: t.nextRevision(), SHA256: s.SHA256, Size: s.SizeBytes}
 	}
 	for _, h := range slices.Clone(c.Holders) {
-		if m := moveTo(c, h.Node, h.Epoch); h.Phase == placement.Pulling && m != nil { // not the adopted content
+		if m := moveTo(c, h.Node, h.Epoch); h.Phase == placement.Pulling && m != nil { // it pulls the old content
 			t.cancelOpenMove(c, m, placement.ReasonSuperseded, "the chain adopts the copy on node "+string(copies[0].Node))
-			if first && !slices.ContainsFunc(copies, func(s UnlistedCopy) bool { return s.Node == h.Node }) {
+			if hadNoCopy && !slices.ContainsFunc(copies, func(s UnlistedCopy) bool { return s.Node == h.Node }) {
 				t.doubtFirstCopy(c.ID, h)
 			}
 		}
 	}
-	listed := 0 // holders that continue, with the adopted content
+	holderCount := 0 // the holders that will have the adopted content
 	for i := range c.Holders {
 		switch h := &c.Holders[i]; {
-		case h.Lost: // its copy, perhaps without a hash, is no longer the current content
+		case h.Lost: // a new epoch keeps the lost copy from counting as the adopted content
 			h.Epoch = placement.Epoch(t.nextRevision())
 		case h.Phase == placement.Ready:
 			t.pullAgain(c, h)
-			listed++
+			holderCount++
 		}
 	}
-	away := func(s UnlistedCopy) int {
+	livenessRank := func(s UnlistedCopy) int {
 		if n := t.node(s.Node); n == nil || n.State != placement.NodeAlive {
 			return 1
 		}
 		return 0
 	}
-	slices.SortStableFunc(copies, func(a, b UnlistedCopy) int { return away(a) - away(b) })
+	slices.SortStableFunc(copies, func(a, b UnlistedCopy) int { return livenessRank(a) - livenessRank(b) })
 	for i, s := range copies {
 		if t.level >= feature.Steady && s.SHA256 != "" {
-			s.Doubted = false // it has the current content
+			s.Doubted = false // the hash proves that the copy has the current content
 			t.unlisted.set(s)
 		}
 		h := c.Holder(s.Node)
 		switch {
-		case h == nil && i > 0 && listed >= c.Spec.Desired:
+		case h == nil && i > 0 && holderCount >= c.Spec.Desired:
 			continue
 		case h == nil:
 			c.Holders = append(c.Holders, placement.Holder{Node: s.Node, SizeBytes: s.SizeBytes})
 			h = &c.Holders[len(c.Holders)-1]
 			t.pullAgain(c, h)
-			t.drainAgain(s.Node)
-			listed++
+			t.resumeDrain(s.Node)
+			holderCount++
 		case h.Phase == placement.Dropping || h.Lost:
 			t.pullAgain(c, h)
 		}
@@ -231,12 +235,12 @@ func (t *tx) askForInventory(id placement.NodeID) {
 	n := *t.node(id)
 	n.Inventoried = false
 	t.putNode(&n)
-	t.setMinInventory(id, t.rev)
+	t.ignoreInventoriesBefore(id, t.rev)
 }
 
-// endAdoption cancels pending adoptions because the chain gets other content.
-func (t *tx) endAdoption(id placement.ChainID) {
-	for _, s := range t.unlisted.of(id) {
+// cancelAdoptions cancels pending adoptions because the chain gets other content.
+func (t *tx) cancelAdoptions(id placement.ChainID) {
+	for _, s := range t.unlisted.ofChain(id) {
 		if s.Verdict == CopyAdopt {
 			s.Verdict = CopyWait
 			t.unlisted.set(s)
@@ -248,13 +252,13 @@ func (t *tx) endAdoption(id placement.ChainID) {
 // inventory. A node may have finished the adoption without reporting it, so the state no longer knows what
 // the node has.
 func (t *tx) forgetAdoption(c *placement.Chain) {
-	for _, s := range t.unlisted.of(c.ID) {
+	for _, s := range t.unlisted.ofChain(c.ID) {
 		if s.Verdict != CopyAdopt || t.level < feature.Adoption {
 			continue
 		}
 		t.unlisted.delete(s)
 		if t.node(s.Node) == nil {
-			continue // an older build has restored the copy of a removed node
+			continue // an older build's restore may have left a copy on a removed node
 		}
 		t.askForInventory(s.Node)
 	}
@@ -272,28 +276,29 @@ func (v *View) Adopts(node placement.NodeID, chain placement.ChainID) bool {
 }
 
 func (u unlistedCopies) isAdopting(node placement.NodeID, chain placement.ChainID) bool {
-	return slices.ContainsFunc(u.on(node, chain), func(s UnlistedCopy) bool { return s.Verdict == CopyAdopt })
+	return slices.ContainsFunc(u.onNode(node, chain), func(s UnlistedCopy) bool { return s.Verdict == CopyAdopt })
 }
 
-// forgetSuperseded forgets a chain's unlisted copies on a node whose copy has just become ready. An adopted
-// copy is now the ready one, and the node deletes older copies by itself.
-func (t *tx) forgetSuperseded(c *placement.Chain, node placement.NodeID) {
-	for _, s := range t.unlisted.on(node, c.ID) {
+// forgetSupersededCopies forgets the unlisted copies that a node's newly ready copy has replaced. The state
+// need not track them any longer: either the node has adopted the unlisted copy, or the node deletes it
+// without an order.
+func (t *tx) forgetSupersededCopies(c *placement.Chain, node placement.NodeID) {
+	for _, s := range t.unlisted.onNode(node, c.ID) {
 		if s.Verdict == CopyDiscard && (t.hasNoTask(c, node) || t.level >= feature.Steady) {
 			continue
 		}
-		if t.level >= feature.Adoption && (s.Verdict == CopyAdopt || !s.isUnproven() || s.GivesWay) {
+		if t.level >= feature.Adoption && (s.Verdict == CopyAdopt || !s.isForeignOrDoubted() || s.GivesWay) {
 			t.unlisted.delete(s)
 		}
 		if s.Interrupted {
 			t.unlisted.delete(s)
-			t.setForeign(c)
+			t.setForeignNodes(c)
 		}
 	}
 }
 
-// hasNoTask reports whether node has no task for its empty copy of c, and so does not drop
-// older copies by itself.
+// hasNoTask reports whether the node gets no task for the chain, because the chain is empty and the node
+// uses the built-in store. Without a task, a node does not delete the chain's older copies by itself.
 func (t *tx) hasNoTask(c *placement.Chain, node placement.NodeID) bool {
 	return t.level >= feature.EmptyReady && c.Content == nil && t.node(node).EmptyReady()
 }

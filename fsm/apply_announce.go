@@ -37,8 +37,8 @@ func (a *Announce) SetCapabilities(list placement.Capabilities) {
 // SetResources sets the capacities of the node's named resources.
 func (a *Announce) SetResources(list placement.Resources) { a.Resources = resourcesToRecords(list) }
 
-// AtLevel returns the announcement without the fields that the builds of a cluster at that feature
-// level may not know. The node announces itself again when the level has risen.
+// AtLevel returns a copy of the announcement without the fields that the given feature level lacks. The
+// node announces itself again when the level has risen.
 func (a *Announce) AtLevel(level int) *Announce {
 	known := *a
 	if level < placement.QuotaLevel && a.NeedsQuotaLevel() {

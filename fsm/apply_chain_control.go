@@ -36,7 +36,7 @@ func (t *tx) cancelMove(b *CancelMove) Result {
 	if old == nil {
 		return unknownChain(b.Chain)
 	}
-	queued := len(t.forced)
+	queued := len(t.forcedMoves)
 	t.dequeueForced(func(f placement.Forced) bool { return f.Chain == b.Chain })
 	c, ended := old.Clone(), 0
 	for _, m := range old.Moves {
@@ -53,7 +53,7 @@ func (t *tx) cancelMove(b *CancelMove) Result {
 	switch {
 	case ended > 0:
 		t.putChain(c)
-	case len(t.forced) < queued:
+	case len(t.forcedMoves) < queued:
 		t.nextRevision()
 	case len(old.Moves) > 0:
 		return refuse(placement.NoMove, "the move of chain %s is complete: the old copy is being deleted", b.Chain)
@@ -70,7 +70,7 @@ func (t *tx) backOff(c *placement.Chain, node placement.NodeID) {
 	}
 	c.Backoffs = append(withoutBackoff(c.Backoffs, node), placement.Backoff{Node: node, Until: t.now.Add(t.config.BackoffMin)})
 	if len(c.Backoffs) > backoffsMax {
-		c.Backoffs = c.Backoffs[1:] // the oldest
+		c.Backoffs = c.Backoffs[1:] // drop the oldest backoff
 	}
 }
 

@@ -48,7 +48,7 @@ func (t *tx) setCondition(b *SetCondition) Result {
 	return Result{}
 }
 
-// endCondition removes a condition from a node that is not shared yet.
+// endCondition removes a condition from n, which must be a writable clone.
 func endCondition(n *placement.Node, kind placement.ConditionKind) {
 	var kept []placement.Condition
 	for _, c := range n.Conditions {
@@ -62,14 +62,14 @@ func endCondition(n *placement.Node, kind placement.ConditionKind) {
 // conditionChange returns the first condition that has begun or ended, as a reason for the history. The
 // name is empty if there is none. ConditionFailing is skipped, because it is recorded with the change of
 // the node's state.
-func conditionChange(was, is *placement.Node) placement.Reason {
-	for _, c := range is.Conditions {
-		if c.Kind != placement.ConditionFailing && was.Condition(c.Kind) == nil {
+func conditionChange(before, after *placement.Node) placement.Reason {
+	for _, c := range after.Conditions {
+		if c.Kind != placement.ConditionFailing && before.Condition(c.Kind) == nil {
 			return placement.Reason{Name: placement.ReasonName(c.Kind), Detail: c.Why}
 		}
 	}
-	for _, c := range was.Conditions {
-		if c.Kind != placement.ConditionFailing && is.Condition(c.Kind) == nil {
+	for _, c := range before.Conditions {
+		if c.Kind != placement.ConditionFailing && after.Condition(c.Kind) == nil {
 			return placement.Reason{Name: "recovered", Detail: "was " + string(c.Kind)}
 		}
 	}

@@ -14,7 +14,7 @@ func (t *tx) commitContent(b *CommitContent) Result { return t.commitOrRefuse(b,
 func (t *tx) commitOrRefuse(b *CommitContent, keep bool) Result {
 	r := t.tryCommit(b, keep)
 	if !r.OK() {
-		t.noteRefused(b)
+		t.noteRefusedUpload(b)
 	}
 	return r
 }
@@ -35,7 +35,7 @@ func (t *tx) tryCommit(b *CommitContent, keep bool) Result {
 		return refused(verdict)
 	}
 	switch {
-	case b.Token != 0 && b.Token <= t.past.of(b.Chain).fencedToken:
+	case b.Token != 0 && b.Token <= t.versions.of(b.Chain).fencedToken:
 		return refuse(placement.StaleToken, "the content of chain %s was replaced after token %d was granted; give the chain back", b.Chain, b.Token)
 	case !isSHA256(b.SHA256):
 		return refuse(placement.Invalid, "sha256: %.80q is not a lower-case hexadecimal SHA-256", b.SHA256)
@@ -47,11 +47,12 @@ func (t *tx) tryCommit(b *CommitContent, keep bool) Result {
 		return refuse(placement.StaleContent, "the content of chain %s is at version %d, not %d; read it again", b.Chain, base, b.Base)
 	}
 	c := old.Clone()
-	stored := t.storedBy(c, b.Holders)
+	stored := t.holdersWithUpload(c, b.Holders)
 	if want := t.config.WriteCopiesFor(c.Spec); len(stored) < want {
 		return refuse(placement.TooFewHolders, "%d of the %d disks that have the bytes still hold chain %s; %d must", len(stored), len(b.Holders), b.Chain, want)
 	}
-	// Nodes in maintenance may stop at any moment (docs/internals/rules.md#s26).
+	// Nodes in maintenance may stop at any moment, so enough other nodes must have the upload
+	// (docs/internals/rules.md#s26).
 	absent := 0
 	for _, node := range stored {
 		if t.node(node).Absent() {
@@ -62,21 +63,21 @@ func (t *tx) tryCommit(b *CommitContent, keep bool) Result {
 		return refuse(placement.TooFewHolders, "without the nodes in maintenance, %d disks have the bytes of chain %s; %d must", left, b.Chain, c.StopFloor())
 	}
 	if old.SHA256() != b.SHA256 {
-		t.noteCommit(old, b, keep)
+		t.noteContentCommit(old, b, keep)
 		c.Content = &placement.Content{Version: t.nextRevision(), SHA256: b.SHA256, Size: b.Size}
 		if t.level >= feature.Adoption {
-			t.endAdoption(c.ID)
-			t.setForeign(c)
+			t.cancelAdoptions(c.ID)
+			t.setForeignNodes(c)
 		}
-		t.refreshHolders(c, stored)
-	} else if t.past.of(c.ID).searchSince != 0 { // the client has uploaded the lost content again
-		t.noteCommit(old, b, false)
+		t.repullStaleHolders(c, stored)
+	} else if t.versions.of(c.ID).searchSince != 0 { // the client has uploaded the lost content again
+		t.noteContentCommit(old, b, false)
 	}
 	for _, node := range stored {
 		if h := c.Holder(node); h.Phase == placement.Pulling {
 			t.markReady(c, node, b.Size)
 		} else {
-			t.confirm(c, h, b.Size)
+			t.confirmCopy(c, h, b.Size)
 		}
 	}
 	t.putChain(c)
@@ -105,9 +106,10 @@ func (t *tx) awaitContent(b *AwaitContent) Result {
 	return Result{Chain: c}
 }
 
-// storedBy returns the nodes whose stored bytes count: those that are still pulling or
-// ready holders, not lost, with the same incarnation and epoch.
-func (t *tx) storedBy(c *placement.Chain, copies []StoredCopy) []placement.NodeID {
+// holdersWithUpload returns the nodes whose stored upload counts towards the commit. Such a node is still a
+// pulling or ready holder, is not lost, and has the same incarnation and epoch as when it stored the
+// upload.
+func (t *tx) holdersWithUpload(c *placement.Chain, copies []StoredCopy) []placement.NodeID {
 	var nodes []placement.NodeID
 	for _, s := range copies {
 		h, n := c.Holder(s.Node), t.node(s.Node)
@@ -121,14 +123,14 @@ func (t *tx) storedBy(c *placement.Chain, copies []StoredCopy) []placement.NodeI
 	return nodes
 }
 
-// refreshHolders makes the holders that did not store an upload pull the new content, regardless of the
+// repullStaleHolders makes the holders that did not store an upload pull the new content, regardless of the
 // limits on concurrent moves. Lost holders pull only once they are back (docs/internals/rules.md#s3).
-func (t *tx) refreshHolders(c *placement.Chain, stored []placement.NodeID) {
+func (t *tx) repullStaleHolders(c *placement.Chain, stored []placement.NodeID) {
 	for i := range c.Holders {
 		h := &c.Holders[i]
 		switch {
 		case h.Phase == placement.Dropping || h.Lost || contains(stored, h.Node):
-		case t.guard != nil && t.level >= feature.Adoption && h.Phase == placement.Ready:
+		case t.restoreGuard != nil && t.level >= feature.Adoption && h.Phase == placement.Ready:
 			h.Unconfirmed, h.Since = true, t.now // nothing is pulled under a restore guard (docs/internals/rules.md#s5); the node's inventory decides later
 		default:
 			t.pullAgain(c, h)
@@ -142,7 +144,7 @@ func (t *tx) pullAgain(c *placement.Chain, h *placement.Holder) {
 	// An open move to this node, even one that was waiting, continues under the new epoch.
 	if m := moveTo(c, h.Node, h.Epoch); m != nil && m.Phase != placement.MoveDropping {
 		m.Phase, m.ToEpoch, m.BytesDone, m.BytesTotal = placement.MovePulling, epoch, 0, c.SizeBytes()
-		m.Rate = 0 // it is measured anew
+		m.Rate = 0 // the rate is measured again
 		m.Marked = placement.Never
 		m.MarkedBytes = 0
 		m.Deadline = t.now.Add(t.config.MoveDeadline)

@@ -8,22 +8,23 @@ import "github.com/holdfast-cluster/holdfast/placement"
 // hasNewSize reports whether a node's report changes the size of a ready copy. A reported size of 0 is
 // ignored, because a runner that knows no sizes leaves the field out.
 func (t *tx) hasNewSize(c *placement.Chain, h *placement.Holder, item *placement.ReportItem) bool {
-	return t.level >= placement.GoalsLevel && isEmpty(c, h) && item.SHA256 == "" &&
+	return t.level >= placement.GoalsLevel && isReadyAndEmpty(c, h) && item.SHA256 == "" &&
 		item.SizeBytes > 0 && item.SizeBytes != h.SizeBytes
 }
 
-// resize stores the new size of a ready copy. The chain keeps its revision, so that a chain that
-// grows all the time neither makes decisions stale nor wakes those who watch it.
-func (t *tx) resize(c *placement.Chain, h *placement.Holder, size int64) {
+// setCopySize stores the new size of a ready copy. The chain keeps its revision. Otherwise a steadily
+// growing chain would keep invalidating the scheduler's decisions, and waking clients that wait for
+// changes.
+func (t *tx) setCopySize(c *placement.Chain, h *placement.Holder, size int64) {
 	h.SizeBytes = size
-	t.reserveGrowth(c)
+	t.raiseReservedSpace(c)
 	t.setChain(c)
 	t.noteChange(Change{Revision: t.nextRevision(), Kind: ChangeSize, ID: string(c.ID)})
 }
 
-// reserveGrowth raises the space that a chain's pulling copies reserve to the size of its largest ready
+// raiseReservedSpace raises the space that a chain's pulling copies reserve to the size of its largest ready
 // copy, if that exceeds the size in the spec.
-func (t *tx) reserveGrowth(c *placement.Chain) {
+func (t *tx) raiseReservedSpace(c *placement.Chain) {
 	if c.Content != nil {
 		return
 	}

@@ -8,14 +8,14 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// decide checks a decision of the scheduler against the current state, then applies it or
+// applyDecision checks a decision of the scheduler against the current state, then applies it or
 // records the refusal.
 //
 // The scheduler plans on a view that may be outdated when the entry commits, so every placement rule is
 // checked again here. For example, the scheduler plans a move from n1 to n2, and an operator cordons n2
 // before the decision reaches the log. Every node then refuses the decision in the same way, and the leader
 // plans again.
-func (t *tx) decide(b *Decide) Result {
+func (t *tx) applyDecision(b *Decide) Result {
 	d := b.Decision.decision()
 	old := t.chain(d.Chain)
 	if old == nil {
@@ -29,17 +29,17 @@ func (t *tx) decide(b *Decide) Result {
 	var verdict placement.Verdict
 	switch d.Kind {
 	case placement.KindAssign:
-		verdict = t.assign(c, d)
+		verdict = t.assignMissingCopy(c, d)
 	case placement.KindOpenMove:
 		verdict = t.openMove(c, d)
 	case placement.KindComplete:
-		verdict = t.completeWaiting(c, d)
+		verdict = t.completeWaitingMove(c, d)
 	case placement.KindCallOff:
 		verdict = t.cancelByScheduler(c, d)
 	case placement.KindDrop:
 		verdict = t.dropSurplus(c, d)
 	case placement.KindHandOver:
-		verdict = t.handOverCopy(c, d)
+		verdict = t.applyHandOverDecision(c, d)
 	default:
 		verdict = placement.Refuse(placement.Invalid, "kind: %q is no decision", d.Kind)
 	}
@@ -85,9 +85,9 @@ func (t *tx) internIDs(c *placement.Chain, d placement.Decision) placement.Decis
 	return d
 }
 
-// assign adds a holder for a missing copy: a repair, a chain's first copy, or the new copy of an
+// assignMissingCopy adds a holder for a missing copy: a repair, a chain's first copy, or the new copy of an
 // evict-first move.
-func (t *tx) assign(c *placement.Chain, d placement.Decision) placement.Verdict {
+func (t *tx) assignMissingCopy(c *placement.Chain, d placement.Decision) placement.Verdict {
 	v := t.liveView()
 	if verdict := v.MayAssign(c, &d); !verdict.OK() {
 		return verdict
@@ -110,7 +110,7 @@ func (t *tx) assign(c *placement.Chain, d placement.Decision) placement.Verdict 
 		}
 	}
 	if t.level >= feature.Steady {
-		t.assigned++
+		t.assignedCopies++
 	}
 	t.recordDecision(c, d, placement.Accepted)
 	t.markReadyIfEmpty(c, d.To)
@@ -123,7 +123,7 @@ func (t *tx) addHolder(c *placement.Chain, d placement.Decision) placement.Epoch
 	c.Holders = append(c.Holders, placement.Holder{
 		Node: d.To, Phase: placement.Pulling, Epoch: epoch, Since: t.now, Source: d.Source,
 	})
-	t.reserveGrowth(c)
+	t.raiseReservedSpace(c)
 	return epoch
 }
 
@@ -156,9 +156,9 @@ func (t *tx) openMove(c *placement.Chain, d placement.Decision) placement.Verdic
 	}
 	var verdict placement.Verdict
 	if d.Relief {
-		verdict = t.openRelief(d.From)
+		verdict = t.countOverloadEviction(d.From)
 	} else {
-		verdict = t.countInRounds(&d)
+		verdict = t.enforceEvictShare(&d)
 	}
 	if !verdict.OK() {
 		return verdict
@@ -172,7 +172,7 @@ func (t *tx) openMove(c *placement.Chain, d placement.Decision) placement.Verdic
 		m.ToEpoch = t.addHolder(c, d)
 	}
 	t.addMove(c, d, m)
-	t.countOpened(c, &d)
+	t.countOpenedMove(c, &d)
 	t.startCooldown(c, d.Cause, d.From, d.To)
 	t.recordDecision(c, d, placement.Accepted)
 	t.dequeueForced(func(f placement.Forced) bool { return f.ID == d.Forced })
@@ -182,13 +182,13 @@ func (t *tx) openMove(c *placement.Chain, d placement.Decision) placement.Verdic
 
 // dequeueForced removes forced moves from the queue.
 func (t *tx) dequeueForced(which func(placement.Forced) bool) {
-	if slices.ContainsFunc(t.forced, which) {
-		t.forced = slices.DeleteFunc(slices.Clone(t.forced), which) // views share the old list
+	if slices.ContainsFunc(t.forcedMoves, which) {
+		t.forcedMoves = slices.DeleteFunc(slices.Clone(t.forcedMoves), which) // clone first, because views share the list
 	}
 }
 
-// completeWaiting drops the victim of a waiting move if that is safe.
-func (t *tx) completeWaiting(c *placement.Chain, d placement.Decision) placement.Verdict {
+// completeWaitingMove drops the victim of a waiting move if that is safe.
+func (t *tx) completeWaitingMove(c *placement.Chain, d placement.Decision) placement.Verdict {
 	m := c.MoveByID(d.Move)
 	if m == nil || m.Phase != placement.MoveWaiting {
 		return placement.Refuse(placement.NoMove, "chain %s has no waiting move %d", c.ID, d.Move)
@@ -242,7 +242,7 @@ func (t *tx) dropSurplus(c *placement.Chain, d placement.Decision) placement.Ver
 	t.recordDecision(c, d, placement.Accepted)
 	if h := c.Holder(d.From); h.Lost {
 		if h.Unsaved {
-			t.keepUnsaved(c, h)
+			t.keepUnsavedCopy(c, h)
 		}
 		removeHolder(c, d.From)
 	} else {

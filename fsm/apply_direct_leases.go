@@ -11,9 +11,9 @@ import (
 // for the longest possible one. This file keeps that limit, Replication.DirectTTL, in the state
 // (docs/internals/rules.md#r11).
 
-// directTTL returns how long a lease from a database's replicas may last with the current settings, or 0 if
+// replicaLeaseTTL returns how long a lease from a database's replicas may last with the current settings, or 0 if
 // its replicas renew no leases.
-func (t *tx) directTTL(c *placement.Chain) time.Duration {
+func (t *tx) replicaLeaseTTL(c *placement.Chain) time.Duration {
 	if !c.Spec.Continues() {
 		return 0
 	}
@@ -25,7 +25,7 @@ func (t *tx) directTTL(c *placement.Chain) time.Duration {
 // has changed. The caller gives the chain a new revision.
 func (t *tx) raiseDirectTTL(c *placement.Chain) bool {
 	o := t.owners.of(c.ID)
-	ttl := t.directTTL(c)
+	ttl := t.replicaLeaseTTL(c)
 	if o.Vacant() || o.Replication == nil || o.Yielding == placement.YieldDeleted || ttl <= o.Replication.DirectTTL {
 		return false
 	}

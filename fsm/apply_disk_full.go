@@ -25,7 +25,8 @@ func (t *tx) lackedSpace(text string, reported bool) bool {
 	return said && t.level >= placement.ConditionsLevel
 }
 
-// retryIfMoreSpace ends all chains' backoffs from a node that has gained free space or capacity.
+// retryIfMoreSpace lets chains retry a node at once if it has gained free space or capacity: it removes
+// their backoffs for that node.
 func (t *tx) retryIfMoreSpace(old, n *placement.Node) {
 	if t.level < placement.ConditionsLevel || old == nil {
 		return

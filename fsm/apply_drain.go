@@ -44,8 +44,8 @@ func (s *state) endDrain(id placement.NodeID) {
 	}
 }
 
-// endDrainWithoutReport ends the drains of nodes from which a copy may have been removed
-// without a report of the node: a lost one, or one that was still being pulled.
+// endDrainWithoutReport marks the given nodes as drained if their drains are complete. Normally a node's
+// report triggers that check, but no report follows the removal of a lost or unfinished copy.
 func (t *tx) endDrainWithoutReport(nodes ...placement.NodeID) {
 	for _, id := range nodes {
 		if t.level >= feature.Drains {

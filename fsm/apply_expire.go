@@ -15,24 +15,24 @@ func (s *state) expire() {
 		s.freeze = nil
 		s.bumpConfigGen()
 	}
-	if s.pause != nil && s.now >= s.pause.Until {
-		s.pause = nil
+	if s.repairPause != nil && s.now >= s.repairPause.Until {
+		s.repairPause = nil
 		s.bumpConfigGen()
 	}
 	late := func(f placement.Forced) bool { return s.now >= f.Expires }
-	if slices.ContainsFunc(s.forced, late) {
-		s.forced = slices.DeleteFunc(slices.Clone(s.forced), late)
+	if slices.ContainsFunc(s.forcedMoves, late) {
+		s.forcedMoves = slices.DeleteFunc(slices.Clone(s.forcedMoves), late)
 		s.nextRevision()
 	}
 	if second := s.now / placement.Time(time.Second); second != s.lastSweep {
 		s.lastSweep = second
-		s.sweep()
+		s.sweepExpired()
 	}
 }
 
-// sweep removes expired versions and tombstones, and ends overdue drains, quarantines and
+// sweepExpired removes expired versions and tombstones, and ends overdue drains, quarantines and
 // maintenance. It runs at most once per second of cluster time.
-func (s *state) sweep() {
+func (s *state) sweepExpired() {
 	s.expireVersions()
 	s.sweepUnsaved()
 	for {
@@ -65,12 +65,12 @@ func (s *state) sweep() {
 	}
 	var over []placement.NodeID
 	s.nodes.Scan(func(id placement.NodeID, n *placement.Node) bool {
-		if s.isAbsenceOver(n) {
+		if s.isMaintenanceOver(n) {
 			over = append(over, id)
 		}
 		return true
 	})
 	for _, id := range over {
-		s.endAbsence(s.node(id))
+		s.finishMaintenance(s.node(id))
 	}
 }

@@ -41,7 +41,8 @@ func WhyQuarantined(n *placement.Node) string {
 	case len(n.Falls) == flapsMax:
 		return fmt.Sprintf("it failed or restarted %d times within %.0f minutes", flapsMax, flapWindow.Minutes())
 	}
-	// A short Falls list is ambiguous: pulls have failed, or the node flapped long ago and has failed again.
+	// The state does not record the cause, so name both possibilities: pulls have failed, or the node flapped
+	// long ago and has failed again.
 	return fmt.Sprintf("it failed to pull the copies of %d chains in a row, or it keeps failing", failedPullsMax)
 }
 
@@ -54,16 +55,16 @@ func (t *tx) mayQuarantine() bool {
 
 // recoveredNodes returns the quarantined nodes that have been alive for flapWindow.
 func (s *state) recoveredNodes() []*placement.Node {
-	var calm []*placement.Node
+	var recovered []*placement.Node
 	s.nodes.Scan(func(_ placement.NodeID, n *placement.Node) bool {
 		since := n.Since
 		for _, at := range n.Falls {
 			since = max(since, at)
 		}
 		if n.Eligibility == placement.NodeQuarantined && n.State == placement.NodeAlive && s.now.Sub(since) >= flapWindow {
-			calm = append(calm, n)
+			recovered = append(recovered, n)
 		}
 		return true
 	})
-	return calm
+	return recovered
 }

@@ -16,19 +16,20 @@ func (t *tx) stretchLeases(b *StretchLeases) Result {
 	if t.level < feature.Stretch {
 		return t.needsUpgrade("stretching leases")
 	}
-	if b.On != t.owners.stretched {
-		t.owners.stretched = b.On
+	if b.On != t.owners.leasesStretched {
+		t.owners.leasesStretched = b.On
 		t.raiseLeaseMax()
 		t.bumpConfigGen()
 	}
 	return Result{}
 }
 
-// stretchWorkersMin is the number of workers from which a restore assumes that leases were stretched. It is
-// half the number from which a leader stretches them.
+// stretchWorkersMin is the number of workers at which a restore assumes that [StretchLeases] was on. For
+// safety, it is half the number that a leader requires.
 const stretchWorkersMin = 100
 
-// mayHaveStretched reports whether leases may have been stretched after the last entry that a saved state has.
-func (s *state) mayHaveStretched(from restoreKind) bool {
+// mayHaveStretchedLeases reports whether the leader may have lengthened leases in log entries that the
+// saved state lacks.
+func (s *state) mayHaveStretchedLeases(from restoreKind) bool {
 	return from != ownSnapshot && s.level >= feature.Stretch && s.pools.workers.Len() >= stretchWorkersMin
 }

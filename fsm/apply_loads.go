@@ -9,9 +9,9 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// SetLoads commits the measured loads of chains (docs/concepts/scoring.md#measured-load), which also become
-// their slow averages. Only the leader sends it. The result has a code for each chain. Added in feature
-// level 4.
+// SetLoads commits the measured loads of chains, and sets their long-term averages to the same values
+// (docs/concepts/scoring.md#measured-load). Only the leader sends it. The result has a code for each chain.
+// Added in feature level 4.
 type SetLoads struct {
 	Chains []placement.ChainID `cbor:"1,keyasint"` // at most ItemsMax
 	Loads  []int64             `cbor:"2,keyasint"` // in the same order, see placement.Load
@@ -91,9 +91,9 @@ func (t *loadTables) set(c *placement.Chain, load, average int64, o *placement.O
 	}
 }
 
-func (t *loadTables) updateChain(was, is *placement.Chain, o *placement.Owner) {
-	t.latest.updateChain(was, is, o)
-	t.average.updateChain(was, is, o)
+func (t *loadTables) updateChain(before, after *placement.Chain, o *placement.Owner) {
+	t.latest.updateChain(before, after, o)
+	t.average.updateChain(before, after, o)
 }
 
 func (t *loadTables) copyTo(v *placement.View) {
@@ -105,24 +105,24 @@ func (t *loadTables) copyTo(v *placement.View) {
 // loadTable has the measured load of chains. Only the values and the unit are encoded; the
 // rest is derived from them, the chains and their owners.
 type loadTable struct {
-	chains *btree.Map[placement.ChainID, placement.Load]
-	nodes  *btree.Map[placement.NodeID, placement.LoadTotal] // of the measured copies on each node
-	total  placement.LoadTotal                               // of the measured chains
-	unit   int64                                             // see placement.Loads
-	pooled *btree.Map[placement.ChainID, placement.Load]     // the chains of pools, which are in no total
+	chains        *btree.Map[placement.ChainID, placement.Load]
+	nodes         *btree.Map[placement.NodeID, placement.LoadTotal] // the total load of the measured copies on each node
+	total         placement.LoadTotal                               // the total load of the measured chains
+	loadPerWeight int64                                             // see placement.Loads
+	poolChains    *btree.Map[placement.ChainID, placement.Load]     // the chains of pools, which are in no total
 }
 
 func newLoadTable() loadTable {
 	return loadTable{
 		chains: new(btree.Map[placement.ChainID, placement.Load]), nodes: new(btree.Map[placement.NodeID, placement.LoadTotal]),
-		pooled: new(btree.Map[placement.ChainID, placement.Load]),
+		poolChains: new(btree.Map[placement.ChainID, placement.Load]),
 	}
 }
 
 // set stores the load of c.
 func (t *loadTable) set(c *placement.Chain, value int64, o *placement.Owner) {
 	if c.Spec.Pool != "" {
-		t.pooled.Set(c.ID, placement.Load{Value: value})
+		t.poolChains.Set(c.ID, placement.Load{Value: value})
 		return
 	}
 	if old, ok := t.chains.Get(c.ID); ok {
@@ -135,31 +135,31 @@ func (t *loadTable) set(c *placement.Chain, value int64, o *placement.Owner) {
 
 // updateChain updates the totals after a chain or its owner has changed. The first two arguments are the
 // chain before and after the change; nil means that it does not exist.
-func (t *loadTable) updateChain(was, is *placement.Chain, o *placement.Owner) {
-	if is == nil && was.Spec.Pool != "" {
-		t.pooled.Delete(was.ID)
+func (t *loadTable) updateChain(before, after *placement.Chain, o *placement.Owner) {
+	if after == nil && before.Spec.Pool != "" {
+		t.poolChains.Delete(before.ID)
 	}
-	if t.chains.Len() == 0 || was == nil {
+	if t.chains.Len() == 0 || before == nil {
 		return
 	}
-	l, ok := t.chains.Get(was.ID)
+	l, ok := t.chains.Get(before.ID)
 	if !ok {
 		return
 	}
-	t.addToTotals(was, l, -1)
-	if is == nil {
-		t.chains.Delete(was.ID)
+	t.addToTotals(before, l, -1)
+	if after == nil {
+		t.chains.Delete(before.ID)
 		return
 	}
 	if owner := nextOwner(o); owner != l.Owner {
 		l.Owner = owner
-		t.chains.Set(is.ID, l)
+		t.chains.Set(after.ID, l)
 	}
-	t.addToTotals(is, l, +1)
+	t.addToTotals(after, l, +1)
 }
 
-// nextOwner returns the node at which the load of an owned chain counts: from the beginning
-// of a hand-over on, that is the successor.
+// nextOwner returns the node that is charged with an owned chain's load: the successor during a hand-over,
+// and otherwise the owner.
 func nextOwner(o *placement.Owner) placement.NodeID {
 	switch {
 	case o == nil:
@@ -195,19 +195,19 @@ func (t *loadTable) adjustUnit() {
 		return
 	}
 	mean := int64(float64(t.total.Load) / float64(t.total.Weight) * float64(placement.ScoreOne))
-	if d := max(mean-t.unit, t.unit-mean); d > t.unit/4 {
-		t.unit = max(mean, 1)
+	if d := max(mean-t.loadPerWeight, t.loadPerWeight-mean); d > t.loadPerWeight/4 {
+		t.loadPerWeight = max(mean, 1)
 	}
 }
 
 // view returns an immutable copy of the table.
 func (t *loadTable) view() placement.Loads {
-	l := placement.Loads{Total: t.total, Unit: t.unit}
+	l := placement.Loads{Total: t.total, Unit: t.loadPerWeight}
 	if t.chains.Len() > 0 {
 		l.Chains, l.Nodes = t.chains.Copy(), t.nodes.Copy()
 	}
-	if t.pooled.Len() > 0 {
-		l.Pooled = t.pooled.Copy()
+	if t.poolChains.Len() > 0 {
+		l.Pooled = t.poolChains.Copy()
 	}
 	return l
 }
@@ -215,9 +215,9 @@ func (t *loadTable) view() placement.Loads {
 // forkLoads returns a writable copy of a view's table.
 func forkLoads(l *placement.Loads) loadTable {
 	t := newLoadTable()
-	t.total, t.unit = l.Total, l.Unit
+	t.total, t.loadPerWeight = l.Total, l.Unit
 	if pooled, ok := l.Pooled.(*btree.Map[placement.ChainID, placement.Load]); ok {
-		t.pooled = forkTree(pooled)
+		t.poolChains = forkTree(pooled)
 	}
 	if chains, ok := l.Chains.(*btree.Map[placement.ChainID, placement.Load]); ok {
 		t.chains = forkTree(chains)
@@ -238,7 +238,7 @@ type loadsRecord struct {
 // loadsPerRecord is how many loads one record has.
 const loadsPerRecord = 4096
 
-// writeLoads writes the loads of chains, which may be nil, and their averages.
+// writeLoads writes a table of loads, together with their averages. A nil table writes nothing.
 func (w *recordWriter) writeLoads(chains, averages placement.Table[placement.ChainID, placement.Load]) {
 	if chains == nil {
 		return
@@ -248,7 +248,7 @@ func (w *recordWriter) writeLoads(chains, averages placement.Table[placement.Cha
 		if slices.Equal(r.Averages, r.Loads) {
 			r.Averages = nil
 		}
-		w.record(recLoads, r)
+		w.writeRecord(recLoads, r)
 		r = loadsRecord{}
 	}
 	chains.Ascend("", func(id placement.ChainID, load placement.Load) bool {

@@ -50,13 +50,13 @@ func (t *tx) endMaintenance(b *EndMaintenance) Result {
 		return unknownNode(b.Node)
 	}
 	if old.Absent() {
-		t.endAbsence(old)
+		t.finishMaintenance(old)
 	}
 	return Result{}
 }
 
-// markGone records that a node in maintenance has stopped or restarted. It changes n.
-func markGone(n *placement.Node) {
+// markStoppedInMaintenance records that a node in maintenance has stopped or restarted. It changes n.
+func markStoppedInMaintenance(n *placement.Node) {
 	if n.Absent() && !n.Absence.Gone {
 		a := *n.Absence
 		a.Gone = true
@@ -64,9 +64,9 @@ func markGone(n *placement.Node) {
 	}
 }
 
-// isAbsenceOver reports whether the planned absence of n must end: its time is over, or the node
-// has been away, is back, and has confirmed its copies.
-func (s *state) isAbsenceOver(n *placement.Node) bool {
+// isMaintenanceOver reports whether a node's maintenance must end. It ends at its deadline, or once the
+// node has stopped, come back, and confirmed its copies.
+func (s *state) isMaintenanceOver(n *placement.Node) bool {
 	if !n.Absent() {
 		return false
 	}
@@ -74,10 +74,10 @@ func (s *state) isAbsenceOver(n *placement.Node) bool {
 	return back || s.now >= n.Absence.Until
 }
 
-// endAbsence ends the planned absence of a node. If it is still out of reach, it counts from
+// finishMaintenance ends the planned absence of a node. If it is still out of reach, it counts from
 // now on like a node that has just failed: its copies are lost after the repair delay, and
 // repair pauses if there are many such nodes (docs/internals/rules.md#s12).
-func (s *state) endAbsence(old *placement.Node) {
+func (s *state) finishMaintenance(old *placement.Node) {
 	n := *old
 	n.Absence = nil
 	if n.State != placement.NodeAlive {
@@ -88,12 +88,12 @@ func (s *state) endAbsence(old *placement.Node) {
 		s.restartTimers(n.ID)
 	}
 	if n.State != placement.NodeAlive {
-		s.beginPause(n.ID)
+		s.maybeBeginRepairPause(n.ID)
 	}
 }
 
-// restartTimers restarts the repair delay of the node's unconfirmed copies, and the deadline of
-// those that it is pulling: both waited for the node.
+// restartTimers restarts the timers that were suspended during a node's maintenance: the repair delay of
+// its unconfirmed copies, and the deadlines of its pulls.
 func (s *state) restartTimers(id placement.NodeID) {
 	s.editChainsOn(id, s.putChain, func(c *placement.Chain, h *placement.Holder) bool {
 		waits := h.Unconfirmed && !h.Lost

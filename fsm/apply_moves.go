@@ -27,8 +27,8 @@ func moveTo(c *placement.Chain, node placement.NodeID, epoch placement.Epoch) *p
 	return &c.Moves[i]
 }
 
-// endDecision returns the decision that records the end of a move.
-func endDecision(
+// moveEndDecision returns the decision that records the end of a move.
+func moveEndDecision(
 	kind placement.Kind, c *placement.Chain, m *placement.Move, name placement.ReasonName, detail string,
 ) placement.Decision {
 	return placement.Decision{
@@ -43,13 +43,14 @@ func endDecision(
 func (t *tx) onTargetReady(c *placement.Chain, m *placement.Move) {
 	victim := c.Holder(m.From)
 	if m.From == "" || m.Mode == placement.EvictFirst || victim == nil {
-		t.completeRelief(c, m)
-		t.recordDecision(c, endDecision(placement.KindComplete, c, m, placement.ReasonTargetReady, ""), placement.Accepted)
-		t.countCompleted(c, m)
+		t.noteEvictionCompleted(c, m)
+		t.recordDecision(c, moveEndDecision(placement.KindComplete, c, m, placement.ReasonTargetReady, ""),
+			placement.Accepted)
+		t.countCompletedMove(c, m)
 		removeMove(c, m.ID)
 		return
 	}
-	if v := t.liveView(); t.guard != nil || !v.MayComplete(c, m).OK() {
+	if v := t.liveView(); t.restoreGuard != nil || !v.MayComplete(c, m).OK() {
 		m.Phase, m.Deadline = placement.MoveWaiting, placement.Never
 		return
 	}
@@ -59,11 +60,11 @@ func (t *tx) onTargetReady(c *placement.Chain, m *placement.Move) {
 // completeMove drops the victim of a move whose target is ready and restarts the cooldown
 // (docs/internals/rules.md#s9). The move stays open until the victim is gone.
 func (t *tx) completeMove(c *placement.Chain, m *placement.Move) {
-	t.recordDecision(c, endDecision(placement.KindComplete, c, m, placement.ReasonTargetReady, ""), placement.Accepted)
-	t.countCompleted(c, m)
+	t.recordDecision(c, moveEndDecision(placement.KindComplete, c, m, placement.ReasonTargetReady, ""), placement.Accepted)
+	t.countCompletedMove(c, m)
 	m.Phase, m.Deadline = placement.MoveDropping, placement.Never
 	t.startCooldown(c, m.Cause, m.From, m.To)
-	t.completeRelief(c, m)
+	t.noteEvictionCompleted(c, m)
 	t.beginDrop(c, m.From)
 }
 
@@ -106,13 +107,13 @@ const victimBackoff = 5 * time.Second
 // cancelOpenMove cancels a move (docs/internals/rules.md#s8). It removes a target that is not ready and
 // keeps a ready one. The cooldown continues.
 func (t *tx) cancelOpenMove(c *placement.Chain, m *placement.Move, name placement.ReasonName, detail string) {
-	t.recordDecision(c, endDecision(placement.KindCallOff, c, m, name, detail), placement.Accepted)
+	t.recordDecision(c, moveEndDecision(placement.KindCallOff, c, m, name, detail), placement.Accepted)
 	to := m.To
 	h := c.Holder(to)
 	unready := h != nil && h.Phase == placement.Pulling && h.Epoch == m.ToEpoch
 	if m.Mode == placement.EvictFirst && c.Holder(m.From) == nil && t.level >= feature.VictimBackoff {
-		// The victim is already gone and should be the last to get the copy back
-		// (docs/internals/rules.md#s8).
+		// The victim's copy is already deleted (docs/internals/rules.md#s8). Back off from its node, so that the
+		// repair prefers other nodes.
 		c.Backoffs = append(withoutBackoff(c.Backoffs, m.From), placement.Backoff{Node: m.From, Until: t.now.Add(victimBackoff)})
 	}
 	removeMove(c, m.ID)
@@ -135,7 +136,7 @@ func (t *tx) loseCopy(c *placement.Chain, node placement.NodeID) {
 	case placement.Ready:
 		h.Lost = true
 	case placement.Pulling:
-		if t.isAdopting(c, node) { // it has the bytes: it stays a holder
+		if t.isAdopting(c, node) { // the node already has the bytes, so it stays a holder
 			c.Moves = slices.DeleteFunc(c.Moves, func(m placement.Move) bool { return m.To == node && m.ToEpoch == h.Epoch })
 			h.Phase, h.Lost, h.Unconfirmed, h.SHA256 = placement.Ready, true, true, c.SHA256()
 			break
@@ -187,7 +188,7 @@ func (t *tx) onCopyMissing(c *placement.Chain, node placement.NodeID) {
 	if m.From != node && (m.Cause != placement.CauseBalance || v.Missing(c) <= 0) {
 		return
 	}
-	if m.From != node && !mayBothStay(&v, c, m) {
+	if m.From != node && !isolationAllowsBoth(&v, c, m) {
 		if m.Phase == placement.MovePulling { // a finished copy waits for the repair instead
 			t.cancelOpenMove(c, m, placement.ReasonBelowDesired,
 				"the victim stays, and the chain's isolation forbids both copies")
@@ -195,7 +196,7 @@ func (t *tx) onCopyMissing(c *placement.Chain, node placement.NodeID) {
 		return
 	}
 	if m.Phase == placement.MoveWaiting {
-		t.recordDecision(c, endDecision(placement.KindCallOff, c, m, placement.ReasonBelowDesired,
+		t.recordDecision(c, moveEndDecision(placement.KindCallOff, c, m, placement.ReasonBelowDesired,
 			"the finished copy is kept as a repair, the victim stays"), placement.Accepted)
 		removeMove(c, m.ID)
 		return
@@ -203,9 +204,9 @@ func (t *tx) onCopyMissing(c *placement.Chain, node placement.NodeID) {
 	m.From, m.FromEpoch, m.Cause = "", 0, placement.CauseRepair
 }
 
-// mayBothStay reports whether the chain's isolation allows copies on both the target and the victim of a
+// isolationAllowsBoth reports whether the chain's isolation allows copies on both the target and the victim of a
 // move.
-func mayBothStay(v *placement.View, c *placement.Chain, m *placement.Move) bool {
+func isolationAllowsBoth(v *placement.View, c *placement.Chain, m *placement.Move) bool {
 	settled := *c
 	settled.Moves = nil
 	return v.Isolated(&settled, "", v.Node(m.To))

@@ -7,9 +7,9 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// announce issues a new incarnation to a process (docs/internals/rules.md#s2) and binds the node id
+// registerProcess issues a new incarnation to a process (docs/internals/rules.md#s2) and binds the node id
 // to the data directory's instance (docs/internals/rules.md#s14).
-func (t *tx) announce(b *Announce) Result {
+func (t *tx) registerProcess(b *Announce) Result {
 	if _, err := placement.ParseNodeID(string(b.Node)); err != nil {
 		return refuse(placement.Invalid, "%v", err)
 	}
@@ -50,13 +50,13 @@ func (t *tx) announce(b *Announce) Result {
 		t.forgetVersionsOn(n.ID)
 	}
 	if t.level >= feature.Unheard && changesRole(old, &n) {
-		for _, s := range t.unlisted.on(n.ID, "") {
-			t.updateForeign(s.Chain) // Chain.Foreign depends on the role, and must match a reloaded snapshot
+		for _, s := range t.unlisted.onNode(n.ID, "") {
+			t.updateForeignNodes(s.Chain) // Chain.Foreign depends on the role, and must match a reloaded snapshot
 		}
 	}
 	t.retryIfMoreSpace(old, &n)
 	t.supersedeLeases(&n, b.Ended)
-	t.endPause()
+	t.maybeEndRepairPause()
 	return Result{Incarnation: n.Incarnation}
 }
 
@@ -69,7 +69,7 @@ func changesRole(old, n *placement.Node) bool {
 // beginIncarnation starts a new run of the node. The node counts as alive, and all its
 // copies are unconfirmed.
 func (t *tx) beginIncarnation(n *placement.Node, process string) {
-	markGone(n)
+	markStoppedInMaintenance(n)
 	if n.State == placement.NodeAlive { // otherwise the flap has already been recorded
 		t.recordFlap(n)
 	}
@@ -117,10 +117,10 @@ func mayTakeName(v *placement.View, unlisted unlistedCopies, id placement.NodeID
 	case mayBeRunning(old.State):
 		return placement.Refuse(placement.NodeIDTaken, "node id %s belongs to another data directory whose node is %s; choose another --node-id", id, old.State)
 	case v.FeatureLevel < feature.Adoption || placement.WasInstance(instance, old.Instance):
-		// The same directory, reset together with its copies.
+		// From feature level 2 on, this is the same directory after a reset, so it may keep its id.
 		return placement.Verdict{}
 	}
-	held := slices.ContainsFunc(unlisted.on(id, ""), func(s UnlistedCopy) bool { return s.Verdict != CopyDiscard })
+	held := slices.ContainsFunc(unlisted.onNode(id, ""), func(s UnlistedCopy) bool { return s.Verdict != CopyDiscard })
 	v.ChainsOn(id, func(_ *placement.Chain, h *placement.Holder) bool {
 		held = held || h.Phase != placement.Pulling // a node that is adopting also has an unlisted copy
 		return !held
@@ -145,8 +145,8 @@ func sameNode(x, y *placement.Node) bool {
 		slices.Equal(x.Labels, y.Labels) && slices.Equal(x.Capabilities, y.Capabilities)
 }
 
-// observe records the liveness of a node as the leader observed it.
-func (t *tx) observe(b *Observe) Result {
+// recordLiveness records the liveness of a node as the leader observed it.
+func (t *tx) recordLiveness(b *Observe) Result {
 	old := t.node(b.Node)
 	switch {
 	case old == nil:
@@ -174,14 +174,14 @@ func (t *tx) observe(b *Observe) Result {
 		return refuse(placement.Invalid, "state: %q cannot be observed", b.State)
 	}
 	if b.State == placement.NodeSick || b.State == placement.NodeDead {
-		markGone(&n)
+		markStoppedInMaintenance(&n)
 	}
 	n.State, n.Since = b.State, t.now
 	t.putNode(&n)
 	if n.State == placement.NodeAlive {
-		t.endPause()
+		t.maybeEndRepairPause()
 	} else if old.Unreachable == placement.Never && !n.Absent() {
-		t.beginPause(n.ID)
+		t.maybeBeginRepairPause(n.ID)
 	}
 	return Result{}
 }
@@ -234,8 +234,8 @@ func Due(v *placement.View, n *placement.Node, c *placement.Chain, h *placement.
 	}
 }
 
-// leave records that a node has left for good.
-func (t *tx) leave(b *Leave) Result {
+// markNodeLeft records that a node has left for good.
+func (t *tx) markNodeLeft(b *Leave) Result {
 	old := t.node(b.Node)
 	if old == nil {
 		return unknownNode(b.Node)

@@ -25,7 +25,7 @@ func (t *tx) setEligibility(b *SetEligibility) Result {
 	n := *old
 	n.Eligibility, n.DrainDeadline, n.OperatorChangedAt, n.Falls = b.Eligibility, placement.Never, t.now, nil
 	if b.Eligibility == placement.NodeQuarantined {
-		n.Falls = []placement.Time{t.now} // the required time alive starts now
+		n.Falls = []placement.Time{t.now} // the quarantine is timed from now
 	}
 	if b.Eligibility == placement.Draining && b.Deadline > 0 {
 		n.DrainDeadline = t.now.Add(b.Deadline)
@@ -55,19 +55,19 @@ func (t *tx) setWeight(b *SetWeight) Result {
 }
 
 // putSpec creates a chain or replaces its spec.
-func (t *tx) putSpec(b *PutChain) Result { return t.putSpecWithin(t.enforcedQuota(), b) }
+func (t *tx) putSpec(b *PutChain) Result { return t.putSpecWithinQuota(t.enforcedQuota(), b) }
 
-func (t *tx) putSpecWithin(quota Size, b *PutChain) Result {
+func (t *tx) putSpecWithinQuota(quota Size, b *PutChain) Result {
 	if _, err := placement.ParseChainID(string(b.Chain)); err != nil {
 		return refuse(placement.Invalid, "%v", err)
 	}
 	old := t.chain(b.Chain)
-	spec, err := b.keepPool(old)
+	spec, err := b.specWithInheritedPool(old)
 	if err == nil {
-		err = b.keepAcks(&spec, old)
+		err = b.inheritAcks(&spec, old)
 	}
 	if err == nil {
-		err = t.checkPooledLevel(&spec)
+		err = t.checkPoolSpecSupported(&spec)
 	}
 	if err == nil {
 		t.pool(spec.Pool).Policy().Fill(&spec)
@@ -77,7 +77,7 @@ func (t *tx) putSpecWithin(quota Size, b *PutChain) Result {
 		return refuse(placement.Invalid, "%v", err)
 	}
 	if old != nil {
-		b.keepFields(&spec, old.Spec)
+		b.inheritKeptFields(&spec, old.Spec)
 	}
 	switch {
 	case spec.Acks != nil && t.level < placement.ReplicationLevel:
@@ -107,7 +107,7 @@ func (t *tx) putSpecWithin(quota Size, b *PutChain) Result {
 	case old != nil && old.Spec.Equal(&spec) && b.From == "" && !t.restoresChain():
 		return Result{Chain: old}
 	case old == nil:
-		if r := t.mayCreate(b.Chain, &spec); !r.OK() {
+		if r := t.mayCreateChain(b.Chain, &spec); !r.OK() {
 			return r
 		}
 	}
@@ -116,7 +116,7 @@ func (t *tx) putSpecWithin(quota Size, b *PutChain) Result {
 
 // storeSpec stores a validated spec, and adopts existing copies if it should. old is nil for a new chain.
 func (t *tx) storeSpec(quota Size, old *placement.Chain, b *PutChain, spec placement.Spec) Result {
-	if size, ok := t.mayGrow(quota, old, b.Chain, &spec); !ok {
+	if size, ok := t.hasRoomForSpec(quota, old, b.Chain, &spec); !ok {
 		return Result{Code: placement.QuotaExceeded, Detail: size.Refusal()}
 	}
 	existing, verdict := t.copiesToAdopt(old, b, &spec)
@@ -125,7 +125,7 @@ func (t *tx) storeSpec(quota Size, old *placement.Chain, b *PutChain, spec place
 	}
 	adoptsData := len(existing) > 0 && spec.Acks != nil
 	if adoptsData {
-		if refusal := t.mayTakeData(b.Chain); !refusal.OK() {
+		if refusal := t.checkNoEarlierOwner(b.Chain); !refusal.OK() {
 			return refusal
 		}
 	}
@@ -136,32 +136,32 @@ func (t *tx) storeSpec(quota Size, old *placement.Chain, b *PutChain, spec place
 	c.Spec, c.Generation = t.specs.intern(&spec), placement.Generation(t.nextRevision())
 	c.Quarantine, c.Failures, c.Backoffs = nil, 0, nil // a new spec clears earlier failures
 	if adoptsData {
-		t.adoptData(c, existing)
+		t.adoptDatabaseCopies(c, existing)
 	} else if len(existing) > 0 {
-		t.keepLost(c, existing[0].SHA256)
+		t.keepLostContent(c, existing[0].SHA256)
 		t.adoptCopies(c, existing)
-		t.noteAdopted(c, existing[0], b.From != "")
+		t.noteAdoptedContent(c, existing[0], b.From != "")
 	}
 	if t.level >= feature.Adoption && spec.Pool == "" {
-		t.setForeign(c)
+		t.setForeignNodes(c)
 	}
 	t.putChain(c)
 	return Result{Created: old == nil, Chain: c}
 }
 
-// keepLost keeps a chain's content as a version before an operator replaces it with the chosen hash. The
+// keepLostContent keeps a chain's content as a version before an operator replaces it with the chosen hash. The
 // old content's copies count as lost, but their nodes may return (docs/internals/rules.md#s29).
-func (t *tx) keepLost(c *placement.Chain, chosen string) {
+func (t *tx) keepLostContent(c *placement.Chain, chosen string) {
 	if t.level < feature.Steady || c.SHA256() == chosen || t.contentAsVersion(c, VersionReplaced).SHA256 == "" {
 		return
 	}
-	p := t.past.edit(c.ID)
+	p := t.versions.cloneOf(c.ID)
 	t.keepContent(p, c, VersionReplaced)
-	t.past.set(p) // no notification: the chain's own change wakes the nodes
+	t.versions.set(p) // no notification: the chain's own change wakes the nodes
 }
 
-// keepFields copies the fields that the operation's Keep flags protect from the old spec to the new one.
-func (b *PutChain) keepFields(spec, old *placement.Spec) {
+// inheritKeptFields copies the fields that the operation's Keep flags protect from the old spec to the new one.
+func (b *PutChain) inheritKeptFields(spec, old *placement.Spec) {
 	if b.KeepOwned {
 		spec.Owned = old.Owned
 	}
@@ -186,7 +186,7 @@ func (t *tx) copiesToAdopt(
 		return t.unlisted.dataToAdopt(b.Chain, b.From, t.level)
 	}
 	if t.level < feature.Adoption || spec.Pool != "" || spec.Acks != nil ||
-		b.From == "" && (old != nil || t.guard != nil) {
+		b.From == "" && (old != nil || t.restoreGuard != nil) {
 		return nil, placement.Verdict{} // under a restore guard not all copies are known: see adoptAfterGuard
 	}
 	v := t.liveView()
@@ -208,7 +208,7 @@ func (t *tx) copiesToAdopt(
 			return nil, placement.Refuse(placement.Exists, "from: chain %s has a copy on node %s already%s", b.Chain, old.Holders[i].Node, advice)
 		}
 	}
-	if node := t.adapterWith(t.unlisted.usable(b.Chain, t.tombstones)); node != "" {
+	if node := t.findAdapterNode(t.unlisted.usableCopies(b.Chain, t.tombstones)); node != "" {
 		if t.level >= placement.KeptDataLevel {
 			return nil, placement.Refuse(placement.Exists, "node %s has a copy of an unknown chain %s with acks: "+
 				"add --acks to adopt it, or purge the copy; see holdfast node orphans %[1]s", node, b.Chain)
@@ -216,7 +216,7 @@ func (t *tx) copiesToAdopt(
 		return nil, placement.Refuse(placement.Exists, "node %s has a copy of an unknown chain %s with acks, which cannot be adopted: "+
 			"restore a snapshot that has the chain, or purge the copy; see holdfast node orphans %[1]s", node, b.Chain)
 	}
-	return t.unlisted.adoptable(b.Chain, b.From, t.tombstones)
+	return t.unlisted.adoptableCopies(b.Chain, b.From, t.tombstones)
 }
 
 // putSpecs applies several PutChain and returns a code for each.
@@ -226,7 +226,7 @@ func (t *tx) putSpecs(b *PutChains) Result {
 	}
 	r, quota := Result{Items: make([]placement.Code, len(b.Items))}, t.enforcedQuota()
 	for i := range b.Items {
-		r.Items[i] = t.putSpecWithin(quota, &b.Items[i]).Code
+		r.Items[i] = t.putSpecWithinQuota(quota, &b.Items[i]).Code
 	}
 	return r
 }
@@ -259,11 +259,11 @@ func (t *tx) deleteOrPurge(b *DeleteChain, purge bool) Result {
 	if r := new(t.liveView()).Replication(c.ID); b.IfEmpty && r != nil && (len(r.Members) > 0 || r.Doubted) {
 		return refuse(placement.StaleContent, "chain %s has had a primary, and so may not be empty", b.Chain)
 	}
-	asVersion := t.canKeepData(c) // a database's copies are discarded when their version ends
-	p, kept := t.keepDeleted(c, purge || b.IfEmpty)
+	asVersion := t.canKeepDatabase(c) // a database's copies are discarded when their version ends
+	p, kept := t.keepDeletedContent(c, purge || b.IfEmpty)
 	t.removeChain(c)
 	t.dequeueForced(func(f placement.Forced) bool { return f.Chain == c.ID })
-	if !t.mayShareID(c) {
+	if !t.mayShareIDWithOrphans(c) {
 		ttl := max(t.config.TombstoneTTL, 2*t.config.DeleteGrace)
 		t.addTombstone(Tombstone{c.ID, placement.Epoch(t.rev), t.now.Add(ttl)})
 	}
@@ -272,16 +272,16 @@ func (t *tx) deleteOrPurge(b *DeleteChain, purge bool) Result {
 		t.dropUnlisted(h.Node, c.ID, h.Epoch, false)
 		// A built-in store may have the kept content without the state knowing, so it gets no discard order. It
 		// reports its remaining copies when its task ends.
-		lists := t.level >= feature.Steady && kept.SHA256 != "" && t.keepsVersions(h.Node)
-		if i := kept.indexOn(h.Node); !asVersion && !lists && (i < 0 || kept.Copies[i].Epoch != h.Epoch) {
+		reportsLater := t.level >= feature.Steady && kept.SHA256 != "" && t.keepsVersions(h.Node)
+		if i := kept.copyIndexOn(h.Node); !asVersion && !reportsLater && (i < 0 || kept.Copies[i].Epoch != h.Epoch) {
 			t.unlisted.set(UnlistedCopy{Node: h.Node, Chain: c.ID, Epoch: h.Epoch, SHA256: h.SHA256, SizeBytes: h.SizeBytes, Verdict: CopyDiscard})
 		}
 		t.endDrain(h.Node)
 	}
 	if purge {
-		t.releaseAll(p)
+		t.discardAllVersions(p)
 	}
-	t.past.set(p) // no notification: the chain's own change wakes the nodes
+	t.versions.set(p) // no notification: the chain's own change wakes the nodes
 	return Result{Chain: c}
 }
 
@@ -291,7 +291,7 @@ func (t *tx) purgeOrphan(b *PurgeOrphan) Result {
 		return refuse(placement.Invalid, "reason: purging an orphan needs one")
 	}
 	purged := 0
-	for _, s := range t.unlisted.on(b.Node, b.Chain) {
+	for _, s := range t.unlisted.onNode(b.Node, b.Chain) {
 		if s.Unadopted() {
 			s.Verdict = CopyDiscard
 			s.Purged = s.Origin != ""
@@ -303,11 +303,11 @@ func (t *tx) purgeOrphan(b *PurgeOrphan) Result {
 		return refuse(placement.UnknownChain, "node %s holds no orphan of chain %s", b.Node, b.Chain)
 	}
 	if t.level >= placement.KeptDataLevel {
-		t.adoptReported(b.Chain) // the copies that are left may agree
-		t.updateForeign(b.Chain)
+		t.adoptReportedCopies(b.Chain) // the remaining copies may now be identical, and so adoptable
+		t.updateForeignNodes(b.Chain)
 	}
 	if c := t.chain(b.Chain); t.level >= feature.Steady && c != nil && c.Holder(b.Node) != nil {
-		t.putChain(c.Clone()) // the node has been told to keep the copy
+		t.putChain(c.Clone()) // update the node's task, which told it to keep the copy
 	}
 	t.noteChange(Change{Revision: t.nextRevision(), Kind: ChangeNode, ID: string(b.Node)})
 	return Result{}

@@ -54,7 +54,7 @@ func (t *tx) recordOutage(b *RecordOutage) Result {
 		period = "from " + o.From.Format(time.RFC3339) + " " + period
 	}
 	t.entry.Outage = o
-	t.entry.record(at, KindNoLeader, b.Node, placement.Reason{Name: "outage", Detail: "no leader " + period})
+	t.entry.addRecord(at, KindNoLeader, b.Node, placement.Reason{Name: "outage", Detail: "no leader " + period})
 	return Result{}
 }
 

@@ -71,13 +71,13 @@ func (t *tx) grantOwners(b *GrantOwners) Result {
 	}
 	r := Result{Items: make([]placement.Code, len(b.Chains))}
 	for i, id := range b.Chains {
-		r.Items[i] = t.grant(id, n, placement.Reason{Name: placement.ReasonChosen, Detail: t.op.Reason}).Code
+		r.Items[i] = t.grantToNode(id, n, placement.Reason{Name: placement.ReasonChosen, Detail: t.op.Reason}).Code
 	}
 	return r
 }
 
-// grant makes the present process of a node the owner of a vacant chain.
-func (t *tx) grant(id placement.ChainID, n *placement.Node, why placement.Reason) placement.Verdict {
+// grantToNode makes the present process of a node the owner of a vacant chain.
+func (t *tx) grantToNode(id placement.ChainID, n *placement.Node, why placement.Reason) placement.Verdict {
 	c, old := t.chain(id), t.owners.of(id)
 	switch {
 	case c == nil || !c.Spec.Owned || old == nil:
@@ -96,7 +96,7 @@ func (t *tx) grant(id placement.ChainID, n *placement.Node, why placement.Reason
 	t.putOwner(&placement.Owner{
 		Chain: c.ID, Node: n.ID, Incarnation: n.Incarnation, Token: placement.Token(t.nextRevision()), Since: t.now, Backoffs: old.Backoffs,
 	})
-	t.recordOwner(placement.KindGrant, c.ID, "", n.ID, why)
+	t.recordOwnerChange(placement.KindGrant, c.ID, "", n.ID, why)
 	return placement.Verdict{}
 }
 
@@ -109,7 +109,7 @@ func (t *tx) putOwner(o *placement.Owner) {
 // notifyOwnerChange notifies those who wait for changes of a chain, which may be deleted.
 func (t *tx) notifyOwnerChange(id placement.ChainID) {
 	if old := t.chain(id); old != nil {
-		c := *old // the lists are shared, because nothing changes them
+		c := *old // a shallow copy is enough, because no slice is changed in place
 		if c.Spec.Acks != nil {
 			t.suspendOrResumeMoves(&c)
 		}
@@ -122,7 +122,7 @@ func (t *tx) notifyOwnerChange(id placement.ChainID) {
 // putChain stores a chain and updates its owner to match. It shadows state.putChain, which is for changes
 // that cannot concern the owner.
 func (t *tx) putChain(c *placement.Chain) {
-	spared := t.spareUnsaved(c)
+	spared := t.detachUnsavedCopies(c)
 	t.adjustOwner(c.ID, c)
 	if c.Spec.Acks != nil {
 		t.raiseDirectTTL(c)
@@ -158,7 +158,9 @@ func (t *tx) adjustOwner(id placement.ChainID, c *placement.Chain) {
 	}
 }
 
-func (t *tx) recordOwner(kind placement.Kind, chain placement.ChainID, from, to placement.NodeID, why placement.Reason) {
+func (t *tx) recordOwnerChange(
+	kind placement.Kind, chain placement.ChainID, from, to placement.NodeID, why placement.Reason,
+) {
 	why.Detail = truncate(why.Detail)
 	t.recordDecision(nil, placement.Decision{
 		Kind: kind, Cause: placement.CauseOwner, Chain: chain, From: from, To: to,
@@ -193,9 +195,9 @@ func (t *tx) handOver(b *HandOver) Result {
 	return Result{Chain: t.chain(b.Chain)}
 }
 
-// handOverCopy asks the owner of c to hand over, because its copy must leave the node d.From, or because
-// that node scores below the floor.
-func (t *tx) handOverCopy(c *placement.Chain, d placement.Decision) placement.Verdict {
+// applyHandOverDecision applies the scheduler's decision that a chain's owner must hand over. Either the
+// owner's copy must leave its node, or that node scores below the floor.
+func (t *tx) applyHandOverDecision(c *placement.Chain, d placement.Decision) placement.Verdict {
 	if o := t.owners.of(c.ID); o.Vacant() || o.Node != d.From || o.Yielding != "" {
 		return placement.Refuse(placement.StaleDecision, "node %s does not own chain %s, or hands it over already", d.From, c.ID)
 	}
@@ -215,7 +217,7 @@ func (t *tx) evictOwner(c *placement.Chain, d placement.Decision) placement.Verd
 	if verdict := v.MayOwn(c, d.To); !verdict.OK() {
 		return verdict
 	}
-	if verdict := t.countInRounds(&d); !verdict.OK() {
+	if verdict := t.enforceEvictShare(&d); !verdict.OK() {
 		return verdict
 	}
 	next := *o
@@ -245,7 +247,7 @@ func (t *tx) requestHandOver(c *placement.Chain, to placement.NodeID, cause plac
 		// Name no successor. The most advanced copy may not be a live holder, so the positions that the copies
 		// report in the failover decide (docs/internals/rules.md#r12).
 	default:
-		next := v.Successor(c, func(n *placement.Node) int { return t.owners.byNode.count(n.ID) + 1 })
+		next := v.Successor(c, func(n *placement.Node) int { return t.owners.byNode.chainCount(n.ID) + 1 })
 		if next == nil {
 			return placement.Refuse(placement.IneligibleTarget, "no other node with a live copy of chain %s can own it now", c.ID)
 		}
@@ -255,15 +257,15 @@ func (t *tx) requestHandOver(c *placement.Chain, to placement.NodeID, cause plac
 	return placement.Verdict{}
 }
 
-// askToYield asks an owner to give its chain back. If it was asked before, only the successor
-// changes, unless the chain is deleted. The caller gives the chain a new revision.
+// askToYield asks an owner to give its chain back. A repeated request changes the successor, but keeps the
+// first cause; only a deletion overrides that cause. The caller gives the chain a new revision.
 func (t *tx) askToYield(o *placement.Owner, to placement.NodeID, cause placement.YieldCause) {
 	next := *o
 	if next.To = to; to != "" && o.Pool == "" {
 		next.To = t.node(to).ID // the state's copy of the id
 	}
 	if o.Yielding == "" {
-		t.touchWorker(o)
+		t.markWorkerChanged(o)
 	}
 	if o.Yielding == "" || cause == placement.YieldDeleted {
 		next.Yielding = cause
@@ -271,7 +273,7 @@ func (t *tx) askToYield(o *placement.Owner, to placement.NodeID, cause placement
 		if cause == placement.YieldOperator {
 			why.Detail = t.op.Reason
 		}
-		t.recordOwner(placement.KindHandOver, o.Chain, o.Node, next.To, why)
+		t.recordOwnerChange(placement.KindHandOver, o.Chain, o.Node, next.To, why)
 	}
 	t.owners.set(o.Chain, &next)
 }
@@ -292,7 +294,7 @@ func (t *tx) releaseOwners(b *ReleaseOwners) Result {
 			why = placement.ReasonGaveUp
 		}
 		t.freeChain(o, placement.KindRelease, placement.Reason{Name: why}, x.Failed)
-		t.noteEnding(o, x.Ending)
+		t.noteOwnershipEnd(o, x.Ending)
 	}
 	return r
 }
@@ -314,7 +316,7 @@ func (t *tx) expireLease(b *ExpireLease) Result {
 func (t *tx) endLease(node placement.NodeID, process placement.Incarnation, why placement.Reason) {
 	for _, o := range t.owners.ownedBy(node, process) {
 		t.freeChain(o, placement.KindExpire, why, false)
-		t.noteEnding(o, t.endingWithoutRelease(o))
+		t.noteOwnershipEnd(o, t.endingWithoutRelease(o))
 	}
 }
 
@@ -322,7 +324,8 @@ func (t *tx) endLease(node placement.NodeID, process placement.Incarnation, why 
 // becomes the owner at once. A database must wait for [GrantPrimary] instead (docs/internals/rules.md#r5).
 func (t *tx) freeChain(o *placement.Owner, kind placement.Kind, why placement.Reason, failed bool) {
 	vacant, next := t.vacate(o, kind, why, failed), t.node(o.To)
-	if vacant == nil || next == nil || !t.grant(o.Chain, next, placement.Reason{Name: placement.ReasonSuccessor}).OK() {
+	if vacant == nil || next == nil ||
+		!t.grantToNode(o.Chain, next, placement.Reason{Name: placement.ReasonSuccessor}).OK() {
 		t.notifyOwnerChange(o.Chain)
 	}
 }
@@ -330,8 +333,8 @@ func (t *tx) freeChain(o *placement.Owner, kind placement.Kind, why placement.Re
 // vacate ends the current ownership of a chain. It returns the new, vacant owner record, or nil if the
 // chain needs no owner. The caller gives the chain a new revision.
 func (t *tx) vacate(o *placement.Owner, kind placement.Kind, why placement.Reason, failed bool) *placement.Owner {
-	t.recordOwner(kind, o.Chain, o.Node, "", why)
-	t.touchWorker(o)
+	t.recordOwnerChange(kind, o.Chain, o.Node, "", why)
+	t.markWorkerChanged(o)
 	c := t.chain(o.Chain)
 	if c == nil || !c.Spec.Owned {
 		t.owners.set(o.Chain, nil)
@@ -370,7 +373,7 @@ func (t *tx) backoffsAfterFailure(o *placement.Owner) []placement.Backoff {
 	}
 	wait := min(time.Second<<min(failures-1, 10), ownerBackoffMax)
 	others := withoutBackoff(o.Backoffs, o.Node)
-	if o.Pool != "" { // workers come and go
+	if o.Pool != "" { // workers come and go, so limit the list
 		others = slices.Clone(others[max(len(others)-workerBackoffsMax+1, 0):])
 	}
 	return append(others, placement.Backoff{Node: o.Node, Failures: failures, Until: t.now.Add(wait)})
@@ -381,7 +384,7 @@ func (t *tx) backoffsAfterFailure(o *placement.Owner) []placement.Backoff {
 func (t *tx) raiseLeaseMax() {
 	if t.level >= feature.Owners {
 		v := t.liveView()
-		t.owners.ttlMax = max(t.owners.ttlMax, v.LeaseTTL())
+		t.owners.leaseTTLMax = max(t.owners.leaseTTLMax, v.LeaseTTL())
 		t.raiseDirectTTLs()
 	}
 }
@@ -394,7 +397,7 @@ func (t *tx) settleLeases(b *SettleLeases) Result {
 	if t.batch.ConfigAt != 0 && t.batch.ConfigAt != t.configGen { // longer leases may have been granted since
 		return refuse(placement.StaleConfig, "made at configuration %d, it is at %d now", t.batch.ConfigAt, t.configGen)
 	}
-	t.owners.ttlMax = b.TTL
+	t.owners.leaseTTLMax = b.TTL
 	return Result{}
 }
 

@@ -562,7 +562,7 @@ func TestO10Restore(t *testing.T) {
 		t.Errorf("token %d after %d and a restore", token, last)
 	}
 	for range 10_000 {
-		if next := skipTokens(v.Revision); next < v.Revision || next > 1<<53-1<<40 {
+		if next := jumpRevision(v.Revision); next < v.Revision || next > 1<<53-1<<40 {
 			t.Fatalf("revision %d after %d", next, v.Revision)
 		} else {
 			v.Revision = next

@@ -25,7 +25,7 @@ type ApplyPlan struct {
 	Basis   Basis              `cbor:"1,keyasint"`
 	Drain   []placement.NodeID `cbor:"2,keyasint,omitempty"`
 	Weights []SetWeight        `cbor:"3,keyasint,omitempty"`
-	Config  *configRecord      `cbor:"4,keyasint,omitempty"` // nil = it stays
+	Config  *configRecord      `cbor:"4,keyasint,omitempty"` // nil = unchanged
 }
 
 func (*ApplyPlan) kind() opKind { return opApplyPlan }
@@ -58,7 +58,7 @@ func BasisOf(v *placement.View) Basis {
 	nodes, config := sha256.New(), sha256.New()
 	fmt.Fprintf(nodes, "%q\n", v.Lineage)
 	v.Nodes.Ascend("", func(_ placement.NodeID, n *placement.Node) bool {
-		writeBasis(nodes, n)
+		writeNodeFingerprint(nodes, n)
 		return true
 	})
 	if err := cborModes.enc.NewEncoder(config).Encode(configRecord(v.Config)); err != nil {
@@ -67,7 +67,7 @@ func BasisOf(v *placement.View) Basis {
 	return Basis{binary.BigEndian.Uint32(nodes.Sum(nil)), binary.BigEndian.Uint32(config.Sum(nil))}
 }
 
-func writeBasis(w io.Writer, n *placement.Node) {
+func writeNodeFingerprint(w io.Writer, n *placement.Node) {
 	eligibility := n.Eligibility
 	if eligibility == placement.Drained { // finishing a drain must not change the basis
 		eligibility = placement.Draining
@@ -115,8 +115,8 @@ func (t *tx) applyPlan(b *ApplyPlan) Result {
 		op := *t.op
 		op.Body = body
 		part := &tx{state: t.state, batch: t.batch, op: &op}
-		old := part.captureSubject()
-		switch body := body.(type) { // none is refused after check
+		old := part.captureAuditSubject()
+		switch body := body.(type) { // b.check has made sure that no part is refused
 		case *PutConfig:
 			part.putConfig(body)
 		case *SetWeight:
@@ -125,7 +125,7 @@ func (t *tx) applyPlan(b *ApplyPlan) Result {
 			part.setEligibility(body)
 		}
 		if op.isAudited() {
-			part.recordAct(&old)
+			part.auditOperation(&old)
 		}
 	}
 	return Result{}

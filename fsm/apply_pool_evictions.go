@@ -49,7 +49,7 @@ func (t *tx) evictChain(b *EvictChain) Result {
 		verdict = v.MayReturn(old, o.Node, v.WorkerAt(d.To).Node())
 	}
 	if verdict.OK() {
-		verdict = t.countInRounds(&d)
+		verdict = t.enforceEvictShare(&d)
 	}
 	if !verdict.OK() {
 		t.recordRefusal(d, verdict.Code)
@@ -65,7 +65,7 @@ func (t *tx) evictChain(b *EvictChain) Result {
 	if d.Cause == placement.CauseConstraint {
 		next.Yielding = placement.YieldConstraint
 	}
-	t.touchWorker(o)
+	t.markWorkerChanged(o)
 	t.owners.set(o.Chain, &next)
 
 	c := old.Clone()

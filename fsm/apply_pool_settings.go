@@ -24,8 +24,8 @@ func (b *PutPool) settings(old *placement.Pool) *placement.PoolSettings {
 
 // changeSettings stores a pool whose settings or chains_max have changed, and applies them to its chains.
 func (t *tx) changeSettings(old, p *placement.Pool) Result {
-	was, is := old.Policy(), p.Policy()
-	chains := t.chainsWithNewDefaults(p.ID, was, is)
+	oldPolicy, newPolicy := old.Policy(), p.Policy()
+	chains := t.chainsWithNewDefaults(p.ID, oldPolicy, newPolicy)
 	var grows int64
 	for _, c := range chains {
 		grows += SpecMemory(c.Spec) - SpecMemory(t.chain(c.ID).Spec)
@@ -34,9 +34,9 @@ func (t *tx) changeSettings(old, p *placement.Pool) Result {
 		return Result{Code: placement.QuotaExceeded, Detail: size.refusal("these defaults")}
 	}
 	v := t.liveView()
-	if is.WorkersMin != was.WorkersMin {
-		owned := v.MembersOf(p.ID).Chains.Len() - t.owners.byNode.count(placement.NodeID(p.ID)+":")
-		p.Starting = is.WorkersMin > 0 && owned == 0
+	if newPolicy.WorkersMin != oldPolicy.WorkersMin {
+		owned := v.MembersOf(p.ID).Chains.Len() - t.owners.byNode.chainCount(placement.NodeID(p.ID)+":")
+		p.Starting = newPolicy.WorkersMin > 0 && owned == 0
 	}
 	p.Generation = placement.Generation(t.rev + 1)
 	t.storePool(p)
@@ -44,7 +44,7 @@ func (t *tx) changeSettings(old, p *placement.Pool) Result {
 		c.Generation = p.Generation
 		t.putChain(c)
 	}
-	if is.NoQuarantine {
+	if newPolicy.NoQuarantine {
 		for _, c := range v.Blamed(p) {
 			t.retryChain(&RetryChain{Chain: c.ID})
 		}
@@ -72,9 +72,9 @@ func (t *tx) chainsWithNewDefaults(pool placement.PoolID, was, is placement.Pool
 	return chains
 }
 
-// setStarting records whether a pool waits for its minimum of workers. It adds no revision, because no
+// setPoolStarting records whether a pool waits for its minimum of workers. It adds no revision, because no
 // reader waits for this change.
-func (s *state) setStarting(id placement.PoolID, starting bool) {
+func (s *state) setPoolStarting(id placement.PoolID, starting bool) {
 	old := s.pool(id)
 	starting = starting && old.Policy().WorkersMin > 0
 	if old.Starting != starting {
@@ -84,9 +84,9 @@ func (s *state) setStarting(id placement.PoolID, starting bool) {
 	}
 }
 
-// checkPooledLevel refuses the spec fields that a pool's chain may have only from
+// checkPoolSpecSupported refuses the spec fields that a pool's chain may have only from
 // [placement.PoolSettingsLevel] on. Older builds refuse them, and all servers must agree.
-func (t *tx) checkPooledLevel(spec *placement.Spec) error {
+func (t *tx) checkPoolSpecSupported(spec *placement.Spec) error {
 	if spec.Pool == "" || t.level >= placement.PoolSettingsLevel {
 		return nil
 	}

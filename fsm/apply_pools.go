@@ -143,14 +143,14 @@ func (t *tx) deletePool(b *DeletePool) Result {
 		t.removeChain(t.chain(id))
 	}
 	for _, id := range workers {
-		t.beginStop(t.worker(id))
+		t.beginWorkerStop(t.worker(id))
 	}
-	t.finishDeletion(p.ID)
+	t.finishPoolDeletion(p.ID)
 	return Result{}
 }
 
-// finishDeletion removes a deleted pool if it has no worker left.
-func (t *tx) finishDeletion(id placement.PoolID) {
+// finishPoolDeletion removes a deleted pool if it has no worker left.
+func (t *tx) finishPoolDeletion(id placement.PoolID) {
 	if t.pool(id).Deleted && t.pools.membersOf(id).workers.Len() == 0 {
 		t.dropPool(id)
 		t.noteChange(Change{Revision: t.nextRevision(), Kind: ChangePool, ID: string(id), Deleted: true, Pool: id})
@@ -179,11 +179,11 @@ func (t *tx) resumePools(b *ResumePools) Result {
 	if b.Lineage != t.lineage {
 		return refuse(placement.StaleEpoch, "the leases were awaited in lineage %.40q, the cluster is in %q", b.Lineage, t.lineage)
 	}
-	if !t.pools.held {
+	if !t.pools.grantsSuspended {
 		return Result{}
 	}
-	t.pools.held = false
-	mapOf(t.pools.former).Clear()
+	t.pools.grantsSuspended = false
+	mapOf(t.pools.formerChains).Clear()
 	t.nextRevision()
 	for _, p := range mapOf(t.pools.all).Values() {
 		t.storePool(p)
@@ -191,9 +191,10 @@ func (t *tx) resumePools(b *ResumePools) Result {
 	return Result{}
 }
 
-// keepPool returns the operation's spec, not yet normalized, with the existing chain's pool filled in. So a
-// client that does not know pools cannot take a chain out of its pool. old is nil for a new chain.
-func (b *PutChain) keepPool(old *placement.Chain) (placement.Spec, error) {
+// specWithInheritedPool returns the operation's spec, not yet normalized, with the existing chain's pool
+// filled in. So a client that does not know pools cannot take a chain out of its pool. old is nil for a new
+// chain.
+func (b *PutChain) specWithInheritedPool(old *placement.Chain) (placement.Spec, error) {
 	spec := b.Spec.spec()
 	switch {
 	case old == nil || spec.Pool == old.Spec.Pool:
@@ -204,15 +205,15 @@ func (b *PutChain) keepPool(old *placement.Chain) (placement.Spec, error) {
 	case !spec.Owned && !b.KeepOwned:
 		return spec, fmt.Errorf("owned: chain %s belongs to pool %s, and so always needs an owner", old.ID, old.Spec.Pool)
 	default:
-		if spec.Pool = old.Spec.Pool; spec.Desired == placement.DesiredDefault { // a server has filled it in
+		if spec.Pool = old.Spec.Pool; spec.Desired == placement.DesiredDefault { // undo the API's default
 			spec.Desired = 0
 		}
 	}
 	return spec, nil
 }
 
-// mayCreate refuses a new chain if a pool reserves its id, or if the chain's own pool is missing or full.
-func (t *tx) mayCreate(id placement.ChainID, spec *placement.Spec) Result {
+// mayCreateChain refuses a new chain if a pool reserves its id, or if the chain's own pool is missing or full.
+func (t *tx) mayCreateChain(id placement.ChainID, spec *placement.Spec) Result {
 	if t.pools.all.Len() > 0 {
 		if p := new(t.liveView()).ReservedBy(id); p != nil {
 			return refuse(placement.Exists, "chain id %s is reserved: only pool %s creates that chain; choose another id", id, p.ID)
@@ -254,7 +255,7 @@ func (t *tx) useKeys(b *UseKeys) Result {
 		return refuse(placement.Invalid, "pool %s creates no chains on demand", p.ID)
 	}
 	v, spec, quota := t.liveView(), t.specs.intern(p.DefaultSpec()), t.enforcedQuota()
-	return eachItem("keys", b.Items, func(x Use) placement.Code {
+	return applyEachItem("keys", b.Items, func(x Use) placement.Code {
 		id, err := p.ChainOf(x.Key)
 		switch {
 		case err != nil:
@@ -280,8 +281,8 @@ func (t *tx) useKeys(b *UseKeys) Result {
 	})
 }
 
-// eachItem applies the items of an operation, and returns a code for each.
-func eachItem[T any](field string, items []T, apply func(T) placement.Code) Result {
+// applyEachItem applies the items of an operation, and returns a code for each.
+func applyEachItem[T any](field string, items []T, apply func(T) placement.Code) Result {
 	if len(items) > ItemsMax {
 		return refuse(placement.Invalid, "%s: %d given, at most %d fit one operation", field, len(items), ItemsMax)
 	}
@@ -301,8 +302,8 @@ func (s *state) nonPoolChain(id placement.ChainID) *placement.Chain {
 	return nil
 }
 
-// checkHasCopies refuses an operation on the copies or the content of a pool's chain.
-func (t *tx) checkHasCopies() placement.Verdict {
+// checkNotPoolChain refuses an operation on the copies or the content of a pool's chain.
+func (t *tx) checkNotPoolChain() placement.Verdict {
 	var id placement.ChainID
 	switch b := t.op.Body.(type) {
 	case *CommitContent:

@@ -23,8 +23,8 @@ func (t *tx) recordProgress(c *placement.Chain, h *placement.Holder, item *place
 	if t.level < feature.Steady {
 		return true
 	}
-	t.renewWaiting(c, m)
-	// The bytes that an adapter reports only show that its copy advances, not how fast.
+	t.extendQueuedDeadlines(c, m)
+	// Measure no rate for a database: an adapter's byte count shows that its copy advances, but not how fast.
 	if took := t.now.Sub(max(m.Marked, h.Since)); took >= t.config.MoveDeadline && c.Spec.Acks == nil {
 		m.Rate = rateOf(m.BytesDone-m.MarkedBytes, took)
 		m.Marked = t.now
@@ -35,9 +35,9 @@ func (t *tx) recordProgress(c *placement.Chain, h *placement.Holder, item *place
 	return true
 }
 
-// slowDeadlines is how long a node counts as slow after its last slow pull, in multiples of
+// slowNodeDeadlineFactor is how long a node counts as slow after its last slow pull, in multiples of
 // Config.MoveDeadline.
-const slowDeadlines = 3
+const slowNodeDeadlineFactor = 3
 
 // markIfSlow marks the target of a move as slow if other nodes should be much faster, so that those get the
 // next copies.
@@ -46,13 +46,13 @@ func (t *tx) markIfSlow(c *placement.Chain, m *placement.Move) {
 	size := max(m.BytesTotal, v.SizeOf(c))
 	if pulls.FasterNodes(&v, m.To, size, float64(size-m.BytesDone)/float64(m.Rate)) != nil {
 		n := *t.node(m.To)
-		n.CrawlsUntil = t.now.Add(slowDeadlines * t.config.MoveDeadline)
+		n.CrawlsUntil = t.now.Add(slowNodeDeadlineFactor * t.config.MoveDeadline)
 		t.putNode(&n)
 	}
 }
 
-// timedBytesMin is the size of the smallest finished copy that is used to measure a node's pull rate.
-const timedBytesMin = 16 << 20
+// rateSampleBytesMin is the size of the smallest finished copy that is used to measure a node's pull rate.
+const rateSampleBytesMin = 16 << 20
 
 // onPullDone extends the deadlines of a node's queued pulls and updates its pull rate, after the node has
 // finished a copy of the given size.
@@ -61,11 +61,12 @@ func (t *tx) onPullDone(c *placement.Chain, h *placement.Holder, size int64) {
 	if m == nil || t.level < feature.Steady {
 		return
 	}
-	t.renewWaiting(c, m)
-	if size < timedBytesMin || h.Source == "" || c.Spec.Acks != nil || t.isAdopting(c, h.Node) {
+	t.extendQueuedDeadlines(c, m)
+	if size < rateSampleBytesMin || h.Source == "" || c.Spec.Acks != nil || t.isAdopting(c, h.Node) {
 		return
 	}
-	// The copy may have waited for a part of the time, so the node is at least this fast.
+	// The elapsed time may include time in the queue, so this rate is a lower bound. Use it only to raise the
+	// node's rate.
 	if rate := rateOf(size-m.MarkedBytes, t.now.Sub(max(m.Marked, h.Since))); rate > t.node(h.Node).PullRate {
 		t.notePullRate(h.Node, rate)
 	}
@@ -76,23 +77,23 @@ func rateOf(bytes int64, took time.Duration) int64 {
 	return max(bytes/int64(max(took/time.Second, 1)), 1)
 }
 
-// notePullRate stores how fast a node copies. As with progress, no reader waits for that, so the node keeps its
-// revision.
+// notePullRate stores how fast a node pulls copies. The node keeps its revision, because no reader waits
+// for this change.
 func (t *tx) notePullRate(id placement.NodeID, rate int64) {
 	n := *t.node(id)
 	n.PullRate = rate
 	old, _ := t.nodes.Set(id, &n)
-	t.nodeCounts.replace(old, &n)
+	t.nodeCounts.replaceNode(old, &n)
 }
 
-// renewWaiting extends the deadlines of the pulls that are queued on a node, because a running pull there
+// extendQueuedDeadlines extends the deadlines of the pulls that are queued on a node, because a running pull there
 // has made progress (docs/internals/rules.md#s35). Otherwise the queued pulls would time out behind a large
 // copy. Each deadline is extended at most once per tenth of Config.MoveDeadline.
-func (t *tx) renewWaiting(c *placement.Chain, running *placement.Move) {
+func (t *tx) extendQueuedDeadlines(c *placement.Chain, running *placement.Move) {
 	deadline := t.now.Add(t.config.MoveDeadline)
 	recent := deadline.Add(-t.config.MoveDeadline / 10)
 	var waiting []*placement.Chain
-	t.deadlines.Ascend(moveDeadline{node: running.To}, func(d moveDeadline) bool {
+	t.moveDeadlines.Ascend(moveDeadline{node: running.To}, func(d moveDeadline) bool {
 		if d.node != running.To || d.at > recent {
 			return false
 		}
@@ -110,8 +111,9 @@ func (t *tx) renewWaiting(c *placement.Chain, running *placement.Move) {
 	}
 }
 
-// isQueuedBehind reports whether the pull of c is behind a running move in the queue of their node. A pull that has
-// begun and stopped is stuck instead, unless it had to give way to a more urgent one.
+// isQueuedBehind reports whether the chain's pull is waiting for a running move to the same node. That is
+// so if the pull has not begun, or if the running move is more urgent. Any other pull without progress is
+// stuck.
 func (t *tx) isQueuedBehind(c *placement.Chain, running *placement.Move) bool {
 	h, v := c.Holder(running.To), t.liveView()
 	if h == nil || c.Spec.Acks != nil || c.AwaitsContent || v.LiveCount(c) == 0 {
@@ -142,9 +144,9 @@ func (s *state) indexDeadline(c *placement.Chain, m *placement.Move, sign int) {
 	switch d := (moveDeadline{m.To, m.Deadline, c.ID}); {
 	case m.Phase != placement.MovePulling || m.Deadline == placement.Never:
 	case sign > 0:
-		s.deadlines.Set(d)
+		s.moveDeadlines.Set(d)
 	default:
-		s.deadlines.Delete(d)
+		s.moveDeadlines.Delete(d)
 	}
 }
 

@@ -11,13 +11,13 @@ import (
 // arrivalsMax limits Node.Arrivals, the copies that a node has recently taken from overloaded nodes.
 const arrivalsMax = 32
 
-// openRelief counts a move away from an overloaded node in the node's relief round, or refuses the move if
-// that round is used up (docs/internals/rules.md#s36).
+// countOverloadEviction counts a move away from an overloaded node in the node's eviction round
+// (docs/internals/rules.md#s36). It refuses the move if that round is full.
 //
-// A relief round is a limited batch of moves, followed by a wait for their effect. The load average of n1
-// falls only slowly, so without the wait, all chains would leave n1 before the figure showed that the first
+// An eviction round is a limited batch of moves, followed by a wait for their effect. The load average of
+// n1 falls only slowly. Without the wait, all chains would leave n1 before its load showed that the first
 // few moves were enough.
-func (t *tx) openRelief(victim placement.NodeID) placement.Verdict {
+func (t *tx) countOverloadEviction(victim placement.NodeID) placement.Verdict {
 	if t.level < feature.Steady {
 		return placement.Refuse(placement.Unsupported, "relief: it is not known at feature level %d", t.level)
 	}
@@ -28,22 +28,21 @@ func (t *tx) openRelief(victim placement.NodeID) placement.Verdict {
 			victim, n.Relief.Given)
 	}
 	if round.Given == 1 {
-		t.clearSuspects(&n)
+		t.forgetArrivalsFrom(&n)
 	}
 	n.Relief = round
 	t.putNode(&n)
 	return placement.Verdict{}
 }
 
-// countInRounds enforces evict_share, which limits how many chains a user's score may move from or to a
-// node in one batch, called a relief round (docs/internals/rules.md#s36). It counts the decision, or
-// refuses it if the round of either node is used up. It changes the state, so it must be the last check of
-// a decision.
-func (t *tx) countInRounds(d *placement.Decision) placement.Verdict {
-	v, owners := t.liveWithOwned(), d.Kind == placement.KindHandOver
+// enforceEvictShare limits how many chains a user's score may move from or to a node in one eviction round
+// (docs/internals/rules.md#s36). It counts the decision in the rounds of both nodes, or refuses it if
+// either round is full. It changes the state, so it must be the last check of a decision.
+func (t *tx) enforceEvictShare(d *placement.Decision) placement.Verdict {
+	v, isHandOver := t.liveViewWithOwners(), d.Kind == placement.KindHandOver
 	switch {
 	case d.ScoredBy == "" && d.Cause == placement.CauseBalance:
-		t.countRefill(d.From, d.To, owners)
+		t.countRefill(d.From, d.To, isHandOver)
 		return placement.Verdict{}
 	case d.ScoredBy == "":
 		return placement.Verdict{}
@@ -51,42 +50,43 @@ func (t *tx) countInRounds(d *placement.Decision) placement.Verdict {
 		return placement.Refuse(placement.Unsupported, "scored_by: it is not known at feature level %d", t.level)
 	case relief.Paced(&v):
 		from, to := t.nodeOrWorker(d.From), t.nodeOrWorker(d.To)
-		given, ok := relief.Give(&v, from, owners)
+		given, ok := relief.Give(&v, from, isHandOver)
 		if !ok {
 			return placement.Refuse(placement.Cooling, "%s waits for the effect of giving up %d chains (evict_share)",
 				d.From, from.Relief.Given)
 		}
-		taken, ok := relief.Take(&v, to, owners, given.Base)
+		taken, ok := relief.Take(&v, to, isHandOver, given.Base)
 		if !ok {
 			return placement.Refuse(placement.Cooling, "%s waits for the effect of taking %d chains (evict_share)",
 				d.To, to.Intake.Given)
 		}
 		given.ScoredBy = d.ScoredBy
-		if !owners {
+		if !isHandOver {
 			given.Open++
 			taken.Open++
 		}
-		t.putRounds(d.From, given, from.Intake)
-		t.putRounds(d.To, to.Relief, taken)
+		t.putEvictionRounds(d.From, given, from.Intake)
+		t.putEvictionRounds(d.To, to.Relief, taken)
 	}
-	t.countFlow(d)
+	t.countScoreDrivenMove(d)
 	return placement.Verdict{}
 }
 
-// countRefill counts a balance move or hand-over in the target's Intake, if the target is being refilled
-// after a user's score took chains from it; see [relief.Recovers].
-func (t *tx) countRefill(from, to placement.NodeID, owners bool) {
-	v := t.liveWithOwned()
+// countRefill counts a balance move or hand-over in the target's round of incoming chains. It does so only
+// while the target is being refilled, after a user's score has evicted chains from it; see
+// [relief.Recovers].
+func (t *tx) countRefill(from, to placement.NodeID, isHandOver bool) {
+	v := t.liveViewWithOwners()
 	if n := t.nodeOrWorker(to); n != nil && relief.Recovers(&v, n) {
-		taken, _ := relief.Take(&v, n, owners, relief.Chains(&v, from, owners))
-		t.putRounds(to, n.Relief, taken)
+		taken, _ := relief.Take(&v, n, isHandOver, relief.Chains(&v, from, isHandOver))
+		t.putEvictionRounds(to, n.Relief, taken)
 	}
 }
 
-// liveWithOwned is like [state.liveView], but also sets OwnedBy, the chains that each node owns.
-func (t *tx) liveWithOwned() placement.View {
+// liveViewWithOwners is like [state.liveView], but also sets OwnedBy, the chains that each node owns.
+func (t *tx) liveViewWithOwners() placement.View {
 	v := t.liveView()
-	v.OwnedBy = heldTable{t.owners.byNode}
+	v.OwnedBy = chainsByNodeTable{t.owners.byNode}
 	return v
 }
 
@@ -99,9 +99,9 @@ func (t *tx) nodeOrWorker(id placement.NodeID) *placement.Node {
 	return t.node(id)
 }
 
-// putRounds stores the Relief and Intake of a node or worker: its latest batches of chains given up and
-// taken.
-func (t *tx) putRounds(id placement.NodeID, given, taken placement.Relief) {
+// putEvictionRounds stores the current eviction rounds of a node or worker: Relief for outgoing chains, and
+// Intake for incoming ones.
+func (t *tx) putEvictionRounds(id placement.NodeID, given, taken placement.Relief) {
 	v := t.liveView()
 	if old := v.WorkerAt(id); old != nil {
 		w := *old
@@ -116,9 +116,10 @@ func (t *tx) putRounds(id placement.NodeID, given, taken placement.Relief) {
 	t.putNode(&n)
 }
 
-// clearSuspects stops suspecting the copies that have recently left an overloaded node. The node must give
-// up more copies, so the earlier ones did not cause the overload.
-func (t *tx) clearSuspects(from *placement.Node) {
+// forgetArrivalsFrom removes the copies that recently left an overloaded node from the other nodes'
+// Arrivals, the lists of copies that may cause overload. The node is still overloaded without these copies,
+// so they were not the cause.
+func (t *tx) forgetArrivalsFrom(from *placement.Node) {
 	innocent := func(a placement.Arrival) bool { return a.From == from.ID && relief.Near(a, t.now) }
 	var changed []placement.Node
 	t.nodes.Scan(func(_ placement.NodeID, n *placement.Node) bool {
@@ -134,10 +135,12 @@ func (t *tx) clearSuspects(from *placement.Node) {
 	}
 }
 
-// completeRelief is called when a move completes. If the move relieves its source node, that node's wait
-// for the effect starts again. For a move that a user's score caused, so does the target's wait. For an
-// overload, the target records the copy's arrival instead. A move that has become a repair is ignored.
-func (t *tx) completeRelief(c *placement.Chain, m *placement.Move) {
+// noteEvictionCompleted is called when a move completes. If the move belongs to an eviction round, the
+// source node restarts its wait for the round's effect.
+//
+// If a user's score caused the move, the target restarts its wait too. If an overload caused it, the target
+// adds the copy to its Arrivals. A move that has become a repair is ignored.
+func (t *tx) noteEvictionCompleted(c *placement.Chain, m *placement.Move) {
 	if !m.Relief || m.From == "" {
 		return
 	}

@@ -29,7 +29,7 @@ func (t *tx) removeNode(b *RemoveNode) Result {
 	if len(last) > 0 && !b.AllowDataLoss {
 		return t.refuseLastCopy(b.Node, last)
 	}
-	recorded, survey := make(map[placement.ChainID]bool, len(last)), t.past.Survey
+	recorded, survey := make(map[placement.ChainID]bool, len(last)), t.versions.Survey
 	t.editChainsOn(b.Node, t.putChain, func(c *placement.Chain, _ *placement.Holder) bool {
 		t.forgetHolder(c, b.Node, placement.ReasonNodeRemoved)
 		if _, found := slices.BinarySearch(last, c.ID); found {
@@ -48,17 +48,17 @@ func (t *tx) removeNode(b *RemoveNode) Result {
 	t.forgetUnlistedOn(b.Node)
 	t.forgetVersionsOn(b.Node)
 	removed, _ := t.nodes.Delete(b.Node)
-	t.nodeCounts.replace(removed, nil)
-	if t.guard != nil {
+	t.nodeCounts.replaceNode(removed, nil)
+	if t.restoreGuard != nil {
 		t.dropFromGuard(b.Node)
 		t.adoptAfterGuard()
 	}
 	t.noteChange(Change{Revision: t.nextRevision(), Kind: ChangeNode, ID: string(b.Node), Deleted: true})
 	t.entry.noteNode(b.Node, n, nil, t.rev)
-	if t.past.Survey > survey {
+	if t.versions.Survey > survey {
 		t.bumpConfigGen() // every node learns that it must list its copies
 	}
-	t.endPause()
+	t.maybeEndRepairPause()
 	return Result{}
 }
 
@@ -106,7 +106,8 @@ func (t *tx) recordDataLoss(c *placement.Chain, node placement.NodeID) {
 	if c.Spec.Acks != nil { // a database's member set determines what is lost (docs/internals/rules.md#r7)
 		return
 	}
-	if !t.beginSearch(c, node) && !slices.ContainsFunc(c.Holders, func(h placement.Holder) bool { return h.Phase != placement.Pulling }) {
+	if !t.beginVersionSearch(c, node) &&
+		!slices.ContainsFunc(c.Holders, func(h placement.Holder) bool { return h.Phase != placement.Pulling }) {
 		t.forgetContent(c)
 	}
 }
@@ -132,7 +133,7 @@ func (t *tx) chainsWithDataOn(node placement.NodeID) []placement.ChainID {
 		return true
 	})
 	if t.level >= feature.Adoption {
-		for _, s := range t.unlisted.on(node, "") {
+		for _, s := range t.unlisted.onNode(node, "") {
 			if s.Verdict != CopyDiscard && t.nonPoolChain(s.Chain) != nil {
 				list = append(list, s.Chain)
 			}
@@ -152,5 +153,5 @@ func (t *tx) hasOnlyCopy(c *placement.Chain, node placement.NodeID) bool {
 		return s.Node != node && s.Verdict != CopyDiscard && s.countsAsCurrent(c, s.Verdict)
 	}
 	return !slices.ContainsFunc(c.Holders, listed) &&
-		(t.level < feature.Adoption || !slices.ContainsFunc(t.unlisted.of(c.ID), unlisted))
+		(t.level < feature.Adoption || !slices.ContainsFunc(t.unlisted.ofChain(c.ID), unlisted))
 }

@@ -11,30 +11,30 @@ import (
 // (docs/internals/rules.md#s12), in nanoseconds.
 const pauseWindow = 60e9
 
-// beginPause starts a repair pause if too many nodes, including this one, have become
+// maybeBeginRepairPause starts a repair pause if too many nodes, including this one, have become
 // unreachable at once. Nodes that follow within the window are added to it
 // (docs/internals/rules.md#s12).
-func (s *state) beginPause(id placement.NodeID) {
+func (s *state) maybeBeginRepairPause(id placement.NodeID) {
 	c := s.census()
-	if s.pause != nil {
-		if s.now.Sub(s.pause.Since) <= pauseWindow && !c.paused[id] {
-			c.notePaused(id, s.node(id))
-			p := *s.pause
-			p.Nodes = slices.Clip(c.pausedList)
-			s.pause, c.pause = &p, &p
+	if s.repairPause != nil {
+		if s.now.Sub(s.repairPause.Since) <= pauseWindow && !c.inPause[id] {
+			c.addPauseNode(id, s.node(id))
+			p := *s.repairPause
+			p.Nodes = slices.Clip(c.pauseNodes)
+			s.repairPause, c.pause = &p, &p
 		}
 		return
 	}
 	if gone := c.recentlyUnreachable(); gone != nil {
-		s.pause = &placement.RepairPause{Since: s.now, Until: s.now.Add(s.config.RepairPauseMax), Nodes: gone}
+		s.repairPause = &placement.RepairPause{Since: s.now, Until: s.now.Add(s.config.RepairPauseMax), Nodes: gone}
 		s.bumpConfigGen()
 	}
 }
 
-// endPause ends the repair pause if at least half of its nodes are back.
-func (t *tx) endPause() {
-	if t.pause != nil && 2*t.census().pausedDown <= len(t.pause.Nodes) {
-		t.pause = nil
+// maybeEndRepairPause ends the repair pause if at least half of its nodes are back.
+func (t *tx) maybeEndRepairPause() {
+	if t.repairPause != nil && 2*t.census().pauseNodesDown <= len(t.repairPause.Nodes) {
+		t.repairPause = nil
 		t.bumpConfigGen()
 	}
 }
@@ -43,10 +43,10 @@ func (t *tx) endPause() {
 // are at least max(2, 40 %) of the members or include a whole zone of at least two nodes.
 // Otherwise it returns nil. Nodes in maintenance do not count.
 func (c *census) recentlyUnreachable() []placement.NodeID {
-	if c.all.recent < max(2, int(math.Ceil(0.4*float64(c.all.nodes)))) && c.downZones == 0 {
+	if c.all.recentlyDown < max(2, int(math.Ceil(0.4*float64(c.all.nodes)))) && c.downZones == 0 {
 		return nil
 	}
-	gone := convert(c.recent.Values(), func(n *placement.Node) placement.NodeID { return n.ID })
+	gone := convert(c.recentlyDown.Values(), func(n *placement.Node) placement.NodeID { return n.ID })
 	slices.Sort(gone)
 	return gone
 }

@@ -13,7 +13,7 @@ import (
 // membersMax limits each list in an operation on a database. It is far above what a chain needs.
 const membersMax = 64
 
-// newOwner returns the vacant ownership with which a chain begins.
+// newOwner returns the owner record of a new chain, which is vacant.
 func (s *state) newOwner(c *placement.Chain) *placement.Owner {
 	o := &placement.Owner{Chain: c.ID, Since: s.now, Pool: c.Spec.Pool}
 	if c.Spec.Acks != nil {
@@ -51,9 +51,9 @@ func (t *tx) suspendOrResumeMoves(c *placement.Chain) {
 	}
 }
 
-// keepAcks copies the existing chain's Acks into its new spec, or returns an error if the spec conflicts
+// inheritAcks copies the existing chain's Acks into its new spec, or returns an error if the spec conflicts
 // with them. old is nil for a new chain.
-func (b *PutChain) keepAcks(spec *placement.Spec, old *placement.Chain) error {
+func (b *PutChain) inheritAcks(spec *placement.Spec, old *placement.Chain) error {
 	if old == nil {
 		return nil
 	}
@@ -104,17 +104,17 @@ func (t *tx) grantPrimary(b *GrantPrimary) Result {
 		}
 	}
 	r.Members = withMember(r.Members, placement.Member{Node: n.ID, Address: b.Address})
-	r.DirectTTL = t.directTTL(t.chain(b.Chain))
+	r.DirectTTL = t.replicaLeaseTTL(t.chain(b.Chain))
 	t.skipSealedTokens(seals)
 	token := t.nextRevision()
 	if len(r.Members) != len(old.Replication.Members) {
 		r.Revision = token
 	}
-	// The new primary may have writes that the last lossy grant gave up, if its copy has not been set aside
-	// yet. The other members lack those writes, so this grant counts as lossy too.
-	branch := t.level >= feature.Steady && r.Lossy != nil && r.From != nil && r.Lossy.MayLack(r.From)
-	branch = branch || r.Exceeded(n.ID, r.From) != nil
-	if (b.Keep && t.level >= placement.KeptDataLevel) || branch {
+	// An earlier grant may have given up writes that the new primary still has. The other members lack those
+	// writes, so the copies have diverged, and this grant must be recorded as lossy too.
+	diverged := t.level >= feature.Steady && r.Lossy != nil && r.From != nil && r.Lossy.MayLack(r.From)
+	diverged = diverged || r.Exceeded(n.ID, r.From) != nil
+	if (b.Keep && t.level >= placement.KeptDataLevel) || diverged {
 		members := convert(r.Members, func(m placement.Member) placement.NodeID { return m.Node })
 		r.Lossy = &placement.LossyGrant{Token: placement.Token(token), From: r.From, Unchecked: members}
 	}
@@ -134,7 +134,7 @@ func (t *tx) grantPrimary(b *GrantPrimary) Result {
 	} else if n.ID == old.To {
 		why.Name = placement.ReasonSuccessor
 	}
-	t.recordOwner(placement.KindGrant, old.Chain, "", n.ID, why)
+	t.recordOwnerChange(placement.KindGrant, old.Chain, "", n.ID, why)
 	return Result{Chain: t.chain(b.Chain)}
 }
 
@@ -152,7 +152,7 @@ func (t *tx) skipSealedTokens(seals []placement.Seal) {
 // nextCeilings returns a database's ceilings after a grant: the positions at which earlier primaries said
 // that their writes end. old and r are the replication state before and after the grant.
 func nextCeilings(old, r *placement.Replication, b *GrantPrimary, seals []placement.Seal) []placement.Ceiling {
-	if c := old.Exceeded(b.Node, r.From); c != nil && !b.Keep { // another replica may have still more
+	if c := old.Exceeded(b.Node, r.From); c != nil && !b.Keep { // another replica may be even further ahead
 		return []placement.Ceiling{{Token: c.Token, At: *r.From, Nodes: c.Nodes}}
 	}
 	if r.Lossy != old.Lossy || r.From == nil { // a lossy grant keeps every copy that has other writes
@@ -221,19 +221,21 @@ func (t *tx) changeMembers(b *ChangeMembers) Result {
 	for _, m := range b.Enter {
 		r.Members = withMember(r.Members, placement.Member(m))
 	}
-	r.Lossy = withChecked(r.Lossy, slices.Concat(b.Checked, b.Leave))
+	r.Lossy = withNodesChecked(r.Lossy, slices.Concat(b.Checked, b.Leave))
 	if slices.Equal(r.Members, old.Members) && r.Lossy == old.Lossy {
 		return Result{Chain: t.chain(b.Chain)}
 	}
 	detail := memberList(&r)
 	for _, m := range b.Enter {
 		if old.Member(m.Node) == nil {
-			t.recordOwner(placement.KindMembers, o.Chain, "", m.Node, placement.Reason{Name: placement.ReasonEntered, Detail: detail})
+			t.recordOwnerChange(placement.KindMembers, o.Chain, "", m.Node,
+				placement.Reason{Name: placement.ReasonEntered, Detail: detail})
 			r.Revision = t.rev
 		}
 	}
 	for _, node := range b.Leave {
-		t.recordOwner(placement.KindMembers, o.Chain, node, "", placement.Reason{Name: placement.ReasonDetached, Detail: detail})
+		t.recordOwnerChange(placement.KindMembers, o.Chain, node, "",
+			placement.Reason{Name: placement.ReasonDetached, Detail: detail})
 		r.Revision = t.rev
 	}
 	next := *o
@@ -242,8 +244,8 @@ func (t *tx) changeMembers(b *ChangeMembers) Result {
 	return Result{Chain: t.chain(b.Chain)}
 }
 
-// withChecked returns the lossy grant with the given nodes removed from its Unchecked list. g may be nil.
-func withChecked(g *placement.LossyGrant, nodes []placement.NodeID) *placement.LossyGrant {
+// withNodesChecked returns the lossy grant with the given nodes removed from its Unchecked list. g may be nil.
+func withNodesChecked(g *placement.LossyGrant, nodes []placement.NodeID) *placement.LossyGrant {
 	checked := func(node placement.NodeID) bool { return contains(nodes, node) }
 	if g == nil || !slices.ContainsFunc(g.Unchecked, checked) {
 		return g
@@ -267,7 +269,7 @@ func (t *tx) mayChangeMembers(o *placement.Owner, b *ChangeMembers) placement.Ve
 		return placement.Refuse(placement.StaleToken, "token %d of chain %s has ended", b.Token, o.Chain)
 	case b.Revision != r.Revision:
 		return placement.Refuse(placement.StaleDecision, "the members of chain %s are at revision %d, not %d", o.Chain, r.Revision, b.Revision)
-	case len(b.Leave) > 0 && len(r.Members)-len(b.Leave) <= r.Acks: // those that enter have confirmed nothing yet
+	case len(b.Leave) > 0 && len(r.Members)-len(b.Leave) <= r.Acks: // new members have confirmed no write yet
 		return placement.Refuse(placement.BelowMinReady, "chain %s needs %d members besides its primary", o.Chain, r.Acks)
 	}
 	for _, node := range b.Leave {

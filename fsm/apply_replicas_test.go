@@ -218,7 +218,7 @@ func TestRecoveryDoubtsMembers(t *testing.T) {
 				r.refuses(placement.RestoreGuard, r.members("-c"))
 				r.endPrimary()
 			}
-			if is := r.replication(); !is.Doubted || is.ID != was.Replication.ID || is.Seal < was.Token+tokensSkipped {
+			if is := r.replication(); !is.Doubted || is.ID != was.Replication.ID || is.Seal < was.Token+revisionJump {
 				t.Fatalf("%+v after %+v", is, was.Replication)
 			}
 			grant := r.primary("b", "a 7/1", "b 7/1", "c 7/1")

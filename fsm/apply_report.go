@@ -9,9 +9,9 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// report applies a node's report about its copies. Reports of another lineage or
+// applyReport applies a node's report about its copies. Reports of another lineage or
 // incarnation are refused, and items of another epoch are ignored (invariant fenced).
-func (t *tx) report(body *Report) Result {
+func (t *tx) applyReport(body *Report) Result {
 	b := (*placement.Report)(body)
 	old := t.node(b.Node)
 	switch {
@@ -42,7 +42,7 @@ func (t *tx) report(body *Report) Result {
 		if item := &b.Items[i]; b.Inventory && item.Phase == placement.ReportReady {
 			held = append(held, *item)
 		} else {
-			t.reportItem(b, item)
+			t.applyReportItem(b, item)
 		}
 	}
 	if b.Inventory {
@@ -52,21 +52,21 @@ func (t *tx) report(body *Report) Result {
 	return r
 }
 
-// reportItem applies a report about one assigned copy.
-func (t *tx) reportItem(b *placement.Report, item *placement.ReportItem) {
+// applyReportItem applies a report about one assigned copy.
+func (t *tx) applyReportItem(b *placement.Report, item *placement.ReportItem) {
 	node := b.Node
 	if item.Phase == placement.ReportDropped {
 		foreign := t.level >= feature.Adoption && (item.Foreign || item.Epoch == 0)
 		if t.dropUnlisted(node, item.Chain, item.Epoch, foreign) {
 			t.noteChange(Change{Revision: t.nextRevision(), Kind: ChangeNode, ID: string(node)})
-			t.setMinInventory(node, t.rev)
-			t.updateForeign(item.Chain)
+			t.ignoreInventoriesBefore(node, t.rev)
+			t.updateForeignNodes(item.Chain)
 		}
 	}
 	old := t.nonPoolChain(item.Chain)
 	if item.Phase == placement.ReportLost {
 		if t.forgetLostCopy(b, item); old != nil && item.SHA256 != old.SHA256() && t.keepsVersions(node) {
-			return // it may have the epoch of the listed copy, but is another version
+			return // the lost copy is another version, even if it has the holder's epoch
 		}
 	}
 	if old == nil || (item.Phase == placement.ReportKept && t.isStaleKeptReport(old, b, item)) {
@@ -74,7 +74,7 @@ func (t *tx) reportItem(b *placement.Report, item *placement.ReportItem) {
 	}
 	h := old.Holder(node)
 	if h == nil && item.Phase == placement.ReportKept {
-		t.keepUnlisted(old, node, item)
+		t.cancelDiscard(old, node, item)
 		return
 	}
 	if h == nil || h.Epoch != item.Epoch {
@@ -84,7 +84,7 @@ func (t *tx) reportItem(b *placement.Report, item *placement.ReportItem) {
 	h = c.Holder(node)
 	switch {
 	case item.Phase == placement.ReportKept && h.Phase == placement.Dropping:
-		if !t.keepCopy(c, h, item.Successor) {
+		if !t.cancelDrop(c, h, item.Successor) {
 			return
 		}
 	case item.Phase == placement.ReportPulling && h.Phase == placement.Pulling:
@@ -96,7 +96,7 @@ func (t *tx) reportItem(b *placement.Report, item *placement.ReportItem) {
 		t.onPullDone(c, h, item.SizeBytes)
 		t.markReady(c, node, item.SizeBytes)
 	case item.Phase == placement.ReportReady && t.hasNewSize(c, h, item):
-		t.resize(c, h, item.SizeBytes)
+		t.setCopySize(c, h, item.SizeBytes)
 		return
 	case item.Phase == placement.ReportFailed && h.Phase == placement.Pulling:
 		t.onPullFailed(c, node, item)
@@ -122,26 +122,26 @@ func (t *tx) isStaleKeptReport(c *placement.Chain, b *placement.Report, item *pl
 // markReady marks a pulling holder ready and continues its move.
 func (t *tx) markReady(c *placement.Chain, node placement.NodeID, size int64) {
 	h := c.Holder(node)
-	t.confirm(c, h, size)
+	t.confirmCopy(c, h, size)
 	h.Phase, h.Since = placement.Ready, t.now
 	if size > c.SizeBytes() {
-		t.reserveGrowth(c)
+		t.raiseReservedSpace(c)
 	}
 	c.Failures, c.Quarantine = 0, nil
 	c.Backoffs = withoutBackoff(c.Backoffs, node)
 	if !t.isAdopting(c, node) && !t.hasNoTask(c, node) {
 		t.clearFailedPulls(node)
 	}
-	t.forgetSuperseded(c, node)
+	t.forgetSupersededCopies(c, node)
 	if m := moveTo(c, node, h.Epoch); m != nil {
 		t.onTargetReady(c, m)
 	}
 }
 
-// confirm marks h as a confirmed copy of the current content.
-func (t *tx) confirm(c *placement.Chain, h *placement.Holder, size int64) {
+// confirmCopy marks h as a confirmed copy of the current content.
+func (t *tx) confirmCopy(c *placement.Chain, h *placement.Holder, size int64) {
 	if !c.EverReady {
-		t.keepUndecided(c)
+		t.keepUnlistedForOperator(c)
 	}
 	h.Unconfirmed, h.Lost = false, false
 	h.SHA256, h.SizeBytes = c.SHA256(), size
@@ -151,10 +151,10 @@ func (t *tx) confirm(c *placement.Chain, h *placement.Holder, size int64) {
 	c.EverReady, c.AwaitsContent = true, c.AwaitsContent && c.Content == nil
 }
 
-// keepCopy cancels the drop of copy h, because its successor could not prove that it has
-// the same bytes, or because no live copy is left. The successor is dropped instead.
-// keepCopy reports whether anything changed.
-func (t *tx) keepCopy(c *placement.Chain, h *placement.Holder, successor placement.NodeID) bool {
+// cancelDrop makes a dropping holder ready again, and reports whether it did. This happens if no live copy
+// is left, or if the successor, the copy that was to replace it, has failed verification. The successor is
+// then dropped instead.
+func (t *tx) cancelDrop(c *placement.Chain, h *placement.Holder, successor placement.NodeID) bool {
 	if h.SHA256 != c.SHA256() {
 		return false
 	}
@@ -166,17 +166,17 @@ func (t *tx) keepCopy(c *placement.Chain, h *placement.Holder, successor placeme
 	h.Phase, h.Since, h.Lost, h.Unconfirmed = placement.Ready, t.now, false, false
 	closeDroppingMove(c, node)
 	if next != nil && next.Phase != placement.Dropping {
-		t.dropWrong(c, successor, node)
+		t.dropCorruptCopy(c, successor, node)
 	}
 	return true
 }
 
-// keepUnlisted adopts a copy that was to be discarded, because the only other copy could
-// not prove its bytes. That one is dropped instead.
-func (t *tx) keepUnlisted(old *placement.Chain, node placement.NodeID, item *placement.ReportItem) {
+// cancelDiscard adopts an unlisted copy that was to be discarded, because the chain's only live copy has
+// failed verification. The failed copy is dropped instead.
+func (t *tx) cancelDiscard(old *placement.Chain, node placement.NodeID, item *placement.ReportItem) {
 	next := old.Holder(item.Successor)
 	v := t.liveView()
-	for _, s := range t.unlisted.on(node, old.ID) {
+	for _, s := range t.unlisted.onNode(node, old.ID) {
 		if s.Epoch != item.Epoch || s.Verdict != CopyDiscard || !s.madeByCluster() || s.SHA256 != old.SHA256() ||
 			next == nil || !v.Live(old, next) || v.LiveCount(old) > 1 {
 			continue
@@ -184,22 +184,21 @@ func (t *tx) keepUnlisted(old *placement.Chain, node placement.NodeID, item *pla
 		s.Verdict = CopyAdopt
 		t.unlisted.set(s)
 		c := old.Clone()
-		t.dropWrong(c, item.Successor, node)
-		t.adopt(c, node)
+		t.dropCorruptCopy(c, item.Successor, node)
+		t.adoptOnNode(c, node)
 		return
 	}
 }
 
-// dropWrong drops a copy whose bytes differ from a good copy's. wrong and right are the nodes of the two
-// copies.
-func (t *tx) dropWrong(c *placement.Chain, wrong, right placement.NodeID) {
-	text := fmt.Sprintf("its copy is not the content that node %s has", right)
+// dropCorruptCopy drops the copy on badNode, whose bytes differ from those on goodNode.
+func (t *tx) dropCorruptCopy(c *placement.Chain, badNode, goodNode placement.NodeID) {
+	text := fmt.Sprintf("its copy is not the content that node %s has", goodNode)
 	t.recordDecision(c, placement.Decision{
-		Kind: placement.KindDrop, Cause: placement.CauseRepair, Chain: c.ID, ChainRevision: c.Revision, From: wrong,
+		Kind: placement.KindDrop, Cause: placement.CauseRepair, Chain: c.ID, ChainRevision: c.Revision, From: badNode,
 		ScoreFrom: placement.NoScore, ScoreTo: placement.NoScore, Reason: placement.Reason{Name: placement.ReasonWrongBytes, Detail: text},
 	}, placement.Accepted)
-	t.noteTargetFailure(c, wrong, text, false)
-	t.beginDrop(c, wrong)
+	t.noteTargetFailure(c, badNode, text, false)
+	t.beginDrop(c, badNode)
 }
 
 func withoutBackoff(list []placement.Backoff, node placement.NodeID) []placement.Backoff {
@@ -217,7 +216,7 @@ func withoutBackoff(list []placement.Backoff, node placement.NodeID) []placement
 func (t *tx) onPullFailed(c *placement.Chain, node placement.NodeID, item *placement.ReportItem) {
 	text := truncate(item.Error)
 	epoch := c.Holder(node).Epoch
-	c.AwaitsContent = false // the node looked for the bytes elsewhere, so no client is about to send them
+	c.AwaitsContent = false // the node has tried to pull, so no client upload is under way
 	t.noteTargetFailure(c, node, text, t.lackedSpace(text, item.NoSpace))
 	if m := moveTo(c, node, epoch); m != nil {
 		t.cancelOpenMove(c, m, placement.ReasonTargetFailed, text)
@@ -228,23 +227,23 @@ func (t *tx) onPullFailed(c *placement.Chain, node placement.NodeID, item *place
 
 // noteTargetFailure makes the chain back off from a target that has failed. Unless the target's disk was
 // full, the failure also counts towards a quarantine of the node and of the chain.
-func (t *tx) noteTargetFailure(c *placement.Chain, node placement.NodeID, text string, full bool) {
+func (t *tx) noteTargetFailure(c *placement.Chain, node placement.NodeID, text string, diskFull bool) {
 	failures := 1
 	for _, b := range c.Backoffs {
 		if b.Node == node {
 			failures = b.Failures + 1
 		}
 	}
-	if full {
+	if diskFull {
 		failures = min(failures, noSpaceFailuresMax)
 	}
 	c.Backoffs = append(withoutBackoff(c.Backoffs, node), placement.Backoff{
 		Node: node, Failures: failures, Until: t.now.Add(t.config.BackoffFor(failures)),
 	})
 	if len(c.Backoffs) > backoffsMax {
-		c.Backoffs = c.Backoffs[1:] // the oldest
+		c.Backoffs = c.Backoffs[1:] // drop the oldest backoff
 	}
-	if full {
+	if diskFull {
 		return
 	}
 	t.noteFailedPull(node, c.ID)

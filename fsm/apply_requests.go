@@ -7,17 +7,17 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// AnswerMax is the maximum encoded size of a remembered answer. If the chain does not fit,
-// it is omitted, and a retry shows the chain's current state (docs/internals/rules.md#s20). The
-// refused items of a batch may take up to BatchAnswerMax.
+// AnswerMax limits the encoded size of a remembered answer (docs/internals/rules.md#s20). If the answer's
+// chain does not fit, it is omitted, and a retry shows the chain's current state. BatchAnswerMax is the
+// limit for an answer that lists a batch's refused items.
 const (
 	AnswerMax      = 1 << 10
 	BatchAnswerMax = 16 << 10
 )
 
-// request is a remembered answer, in the compact form of the snapshot, so that its encoded
+// cachedAnswer is a remembered answer, in the compact form of the snapshot, so that its encoded
 // size is a fair measure of its memory.
-type request struct {
+type cachedAnswer struct {
 	key     string
 	hash    []byte
 	expires placement.Time
@@ -27,7 +27,7 @@ type request struct {
 
 // replay returns the answer to a repeated request: the first answer, or a refusal if the
 // key was used for another request.
-func (r *request) replay(req Request) Result {
+func (r *cachedAnswer) replay(req Request) Result {
 	if !bytes.Equal(r.hash, req.Hash) {
 		return refuse(placement.IdempotencyMismatch, "idempotency key %.40q was used for another request; choose a new one", req.Key)
 	}
@@ -36,20 +36,22 @@ func (r *request) replay(req Request) Result {
 	return result
 }
 
-// remember keeps the answer to a request for Config.RequestTTL. Verdicts on unlisted copies
-// are not kept, because the node's tasks repeat them.
-func (t *tx) remember(req Request, result Result) {
+// rememberAnswer keeps the answer to a request for Config.RequestTTL. It omits Result.Copies, because the
+// node's tasks carry the same orders.
+func (t *tx) rememberAnswer(req Request, result Result) {
 	answer := resultToRecord(result)
 	size := encodedSize(answer)
 	if answer.Chain != nil && size > AnswerMax {
 		answer.Chain = nil
 		size = encodedSize(answer)
 	}
-	t.setRequest(&request{key: req.Key, hash: req.Hash, expires: t.now.Add(t.config.RequestTTL), answer: answer}, size)
+	t.setRequest(&cachedAnswer{
+		key: req.Key, hash: req.Hash, expires: t.now.Add(t.config.RequestTTL), answer: answer,
+	}, size)
 }
 
 // setRequest stores a remembered answer of that encoded size.
-func (s *state) setRequest(r *request, answerBytes int) {
+func (s *state) setRequest(r *cachedAnswer, answerBytes int) {
 	r.size = int64(answerBytes + len(r.key) + len(r.hash))
 	s.requests.Set(r.key, r)
 	s.requestExpiries.Set(expiryKey(r.expires, r.key), r.key)

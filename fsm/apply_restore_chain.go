@@ -42,26 +42,27 @@ func growthByRestore(id placement.ChainID, old, spec *placement.Spec) int64 {
 func (v *View) RoomToRestore(id placement.ChainID, spec *placement.Spec) placement.Verdict {
 	z := v.Size()
 	free := z.QuotaBytes - z.Bytes
-	more := memoryOfChain(id, spec)
+	growth := memoryOfChain(id, spec)
 	if old := v.Chain(id); old != nil {
-		meanwhile := *old.Spec
-		meanwhile.Owned = meanwhile.Pool != ""
-		freed := memoryOfChain(id, old.Spec) - memoryOfChain(id, &meanwhile)
+		interimSpec := *old.Spec
+		interimSpec.Owned = interimSpec.Pool != ""
+		freed := memoryOfChain(id, old.Spec) - memoryOfChain(id, &interimSpec)
 		free += freed
-		if z.KeptBytes+replacedMemoryMax > z.QuotaBytes/keptShare {
+		if z.KeptBytes+replacedMemoryMax > z.QuotaBytes/exemptQuotaDivisor {
 			free -= replacedMemoryMax
 		}
 		if v.FeatureLevel >= RestoreChainLevel {
-			more = growthByRestore(id, &meanwhile, spec)
+			growth = growthByRestore(id, &interimSpec, spec)
 		} else {
-			more = max(more-memoryOfChain(id, &meanwhile), freed) // a failure brings the old spec back
+			growth = max(growth-memoryOfChain(id, &interimSpec), freed) // a failure brings the old spec back
 		}
 	}
-	if z.Enforced && more > max(free, 0) {
+	if z.Enforced && growth > max(free, 0) {
 		return placement.Refuse(placement.QuotaExceeded, "%s", z.refusal("restoring chain "+string(id)))
 	}
 	return placement.Verdict{}
 }
 
-// replacedMemoryMax is an upper bound for the memory of the replaced version, with its actor and reason.
+// replacedMemoryMax is an upper bound for the memory of the version that a chain's restore keeps, including
+// its actor and reason.
 const replacedMemoryMax = versionMemory + placement.DesiredMax*copyMemory + 2048

@@ -55,7 +55,7 @@ func (b *PutScores) Renewal() *RenewScores {
 }
 
 func (t *tx) putScores(b *PutScores) Result {
-	if r := t.checkPush(b.Source, b.TTL); !r.OK() {
+	if r := t.checkScorePush(b.Source, b.TTL); !r.OK() {
 		return r
 	}
 	rows, err := b.Rows.rows()
@@ -81,13 +81,13 @@ func (t *tx) putScores(b *PutScores) Result {
 	t.setScores(b.Source, table)
 	t.nextRevision()
 	if old == nil || old.Actor != table.Actor {
-		t.noteScoresAct("put-scores", old, table)
+		t.auditScoreChange("put-scores", old, table)
 	}
 	return Result{}
 }
 
 func (t *tx) renewScores(b *RenewScores) Result {
-	if r := t.checkPush(b.Source, b.TTL); !r.OK() {
+	if r := t.checkScorePush(b.Source, b.TTL); !r.OK() {
 		return r
 	}
 	old := t.scoreTable(b.Source)
@@ -105,17 +105,17 @@ func (t *tx) renewScores(b *RenewScores) Result {
 func (t *tx) clearScores(b *ClearScores) Result {
 	if old := t.scoreTable(b.Source); old != nil {
 		t.setScores(b.Source, nil)
-		t.flows = slices.DeleteFunc(slices.Clone(t.flows), func(f Flow) bool {
+		t.scoreFlows = slices.DeleteFunc(slices.Clone(t.scoreFlows), func(f Flow) bool {
 			return f.ScoredBy == relief.BySource+b.Source
 		})
 		t.nextRevision()
-		t.noteScoresAct("clear-scores", old, nil)
+		t.auditScoreChange("clear-scores", old, nil)
 	}
 	return Result{}
 }
 
-// checkPush checks what a put and a renewal have in common.
-func (t *tx) checkPush(source string, ttl time.Duration) Result {
+// checkScorePush checks what a put and a renewal have in common.
+func (t *tx) checkScorePush(source string, ttl time.Duration) Result {
 	if t.level < feature.Steady {
 		return refuse(placement.Unsupported,
 			"scores: every server must first be upgraded; the cluster is at feature level %d", t.level)
@@ -129,9 +129,9 @@ func (t *tx) checkPush(source string, ttl time.Duration) Result {
 	return Result{}
 }
 
-// noteScoresAct adds to the audit log that a client has added or removed a source, or has changed another
+// auditScoreChange adds to the audit log that a client has added or removed a source, or has changed another
 // actor's table. Routine pushes are not recorded, because they would soon crowd out all other records.
-func (t *tx) noteScoresAct(name string, before, after *placement.ScoreTable) {
+func (t *tx) auditScoreChange(name string, before, after *placement.ScoreTable) {
 	if t.op.Request.Key == "" {
 		return
 	}
@@ -146,7 +146,7 @@ func (t *tx) noteScoresAct(name string, before, after *placement.ScoreTable) {
 		}
 		return all.String()
 	}
-	t.noteAct(Act{
+	t.emitAuditRecord(Act{
 		Revision: t.rev, Actor: t.op.Actor, Reason: t.op.Reason, At: t.now, Wall: t.batch.Wall,
 		Act: name, Before: describe(before), After: describe(after),
 	})
@@ -167,8 +167,9 @@ func (s *state) setScores(source string, table *placement.ScoreTable) {
 	s.scores = scoretable.With(s.scores, source, table)
 }
 
-// delayScores moves the times of all tables by d, for a clock that has jumped although no time has passed.
-func (s *state) delayScores(d time.Duration) {
+// shiftScoreTimes adds d to all times in the score tables, so that a jump in cluster time does not expire
+// them.
+func (s *state) shiftScoreTimes(d time.Duration) {
 	for _, old := range s.scores {
 		table := *old
 		table.Put = old.Put.Add(d)

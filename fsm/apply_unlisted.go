@@ -8,32 +8,34 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// This file decides whether a copy that a node reports, but that is not among a chain's holders, is
-// adopted, kept or discarded (docs/internals/rules.md#s1). Feature level 1 had other rules; see
+// This file decides whether an unlisted copy is adopted, kept or discarded (docs/internals/rules.md#s1).
+// That decision is called the copy's verdict. Feature level 1 had other rules; see
 // apply_unlisted_level1.go.
 
 type tombstones = tree[placement.ChainID, Tombstone]
 
-// evidence is the part of a state that verdicts depend on.
-type evidence struct {
+// copyClassifier decides whether unlisted copies are adopted, kept or discarded. It works on both the
+// mutable state and a published view.
+type copyClassifier struct {
 	*placement.View
-	deleted tombstones
+	tombstones tombstones
 }
 
-func (s *state) evidence() evidence { return evidence{new(s.liveView()), s.tombstones} }
-func (v *View) evidence() evidence  { return evidence{&v.View, v.tombstones} }
+func (s *state) copyClassifier() copyClassifier {
+	return copyClassifier{new(s.liveView()), s.tombstones}
+}
+func (v *View) copyClassifier() copyClassifier { return copyClassifier{&v.View, v.tombstones} }
 
-// isDeleted reports whether the copy belongs to a deleted chain.
-func (s UnlistedCopy) isDeleted(all tombstones) bool {
+// isOfDeletedChain reports whether the copy belongs to a deleted chain.
+func (s UnlistedCopy) isOfDeletedChain(all tombstones) bool {
 	tomb, deleted := all.Get(s.Chain)
-	return deleted && !s.isUnproven() && s.Epoch <= tomb.Epoch
+	return deleted && !s.isForeignOrDoubted() && s.Epoch <= tomb.Epoch
 }
 
-// judge returns the verdict on an unlisted copy on a node that is not a holder of c. c is
-// nil if the chain does not exist. old is the previous verdict, or "". The first case that
-// applies decides.
-func (e evidence) judge(c *placement.Chain, s UnlistedCopy, old CopyVerdict) CopyVerdict {
-	c = s.chainOf(e.View, c)
+// classify decides whether to adopt, keep or discard an unlisted copy whose node is not a holder of the
+// chain. c is nil if the chain does not exist. old is the previous decision, or "".
+func (e copyClassifier) classify(c *placement.Chain, s UnlistedCopy, old CopyVerdict) CopyVerdict {
+	c = s.matchingChain(e.View, c)
 	facts := e.erasureFacts(c, s, old)
 	switch {
 	case erasure.Allowed(facts):
@@ -42,71 +44,73 @@ func (e evidence) judge(c *placement.Chain, s UnlistedCopy, old CopyVerdict) Cop
 		return CopyWait
 	case c == nil:
 		return CopyOrphan
-	case !c.EverReady: // adoptReported decides when it has seen all copies
+	case !c.EverReady: // adoptReportedCopies decides when it has seen all copies
 		return CopyWait
 	}
 	live := e.LiveCount(c)
-	fits := s.countsAsCurrent(c, old) && (old == CopyAdopt || !e.mayDiffer(c, s))
-	if live < c.Spec.Desired && fits && (live == 0 || mayStay(e.View, c, s.Node)) {
+	fits := s.countsAsCurrent(c, old) && (old == CopyAdopt || !e.mayDifferFromHolders(c, s))
+	if live < c.Spec.Desired && fits && (live == 0 || mayKeepCopyOn(e.View, c, s.Node)) {
 		return CopyAdopt
 	}
 	return CopyWait
 }
 
-// chainOf returns the given chain if the copy can belong to it. It returns nil if c is nil, or is another
-// kind of chain that merely has the same id.
-func (s UnlistedCopy) chainOf(v *placement.View, c *placement.Chain) *placement.Chain {
-	if c != nil && (c.Spec.Pool != "" || s.isOtherKind(v, c)) {
+// matchingChain returns c if the copy can belong to that chain, and nil otherwise. A chain may merely share
+// the copy's id: a pool's chain has no copies, and a database has copies only on nodes with an adapter.
+func (s UnlistedCopy) matchingChain(v *placement.View, c *placement.Chain) *placement.Chain {
+	if c != nil && (c.Spec.Pool != "" || s.clashesWithDatabase(v, c)) {
 		return nil
 	}
 	return c
 }
 
 // erasureFacts collects what [erasure.Allowed] needs to know about an unlisted copy. c may be nil.
-func (e evidence) erasureFacts(c *placement.Chain, s UnlistedCopy, old CopyVerdict) erasure.Facts {
-	_, wasDeleted := e.deleted.Get(s.Chain)
-	whole := c != nil && c.EverReady && e.LiveCount(c) >= c.Spec.Desired
-	// If an orphan, foreign or doubted copy was to be discarded, it was purged or its version has ended. A
-	// copy with an Origin may instead have been a duplicate, so it also needs the Purged flag.
-	released := old == CopyDiscard && (c == nil || s.isUnproven()) && (s.Origin == "" || s.Purged)
+func (e copyClassifier) erasureFacts(c *placement.Chain, s UnlistedCopy, old CopyVerdict) erasure.Facts {
+	_, wasDeleted := e.tombstones.Get(s.Chain)
+	fullyReplicated := c != nil && c.EverReady && e.LiveCount(c) >= c.Spec.Desired
+	// An earlier decision to discard an orphan, foreign or doubted copy is final: an operator purged the copy,
+	// or its kept version ended. A copy with an Origin is the exception, because it may have been discarded
+	// only as a duplicate. For such a copy, the decision is final only if Purged is set.
+	released := old == CopyDiscard && (c == nil || s.isForeignOrDoubted()) && (s.Origin == "" || s.Purged)
 	guarded := e.RestoreGuard != nil && (c != nil || wasDeleted) // see docs/internals/rules.md#s5
 	steady := e.FeatureLevel >= feature.Steady
-	replaced := whole && (!s.hasOnlyData(e.View, c) || (steady && old == CopyDiscard)) // its version has ended
+	// A copy whose kept version has ended counts as replaced, even if the chain has no content.
+	replaced := fullyReplicated && (!s.hasContentChainLacks(e.View, c) || (steady && old == CopyDiscard))
 	return erasure.Facts{
-		Guarded:   guarded && !released && old != CopyAdopt && !s.isNeededNow(e.View, c, e.deleted),
-		Kept:      steady && !whole && !released && s.isContentOf(c),
+		Guarded:   guarded && !released && old != CopyAdopt && !s.canReviveChain(e.View, c, e.tombstones),
+		Kept:      steady && !fullyReplicated && !released && s.isContentOf(c),
 		Released:  released,
-		Duplicate: whole && s.Origin != "" && (s.SHA256 == "" || s.SHA256 == c.SHA256()),
-		Unproven:  s.isUnproven(),
-		Obsolete:  s.isDeleted(e.deleted) || (replaced && !s.isOnlyInRunner(e.View, c)),
+		Duplicate: fullyReplicated && s.Origin != "" && (s.SHA256 == "" || s.SHA256 == c.SHA256()),
+		Unproven:  s.isForeignOrDoubted(),
+		Obsolete:  s.isOfDeletedChain(e.tombstones) || (replaced && !s.isOnlyInRunner(e.View, c)),
 	}
 }
 
-// mayDiffer reports whether a doubted copy without a hash may have different data than the chain's holders.
+// mayDifferFromHolders reports whether a doubted copy without a hash may have different data than the chain's holders.
 // If the chain adopted such a copy, either set of data could later be dropped as surplus.
-func (e evidence) mayDiffer(c *placement.Chain, s UnlistedCopy) bool {
+func (e copyClassifier) mayDifferFromHolders(c *placement.Chain, s UnlistedCopy) bool {
 	return e.FeatureLevel >= feature.Steady && s.Doubted && s.SHA256 == "" && len(c.Holders) > 0
 }
 
-// judgeOnHolder returns the verdict on an unlisted copy on a node that is a holder of c. It
-// returns "" if the state need not know of the copy: it is the listed one, an older
-// version, or work in progress.
-func (e evidence) judgeOnHolder(c *placement.Chain, s UnlistedCopy, old CopyVerdict) CopyVerdict {
+// classifyOnHolder decides whether to adopt, keep or discard a reported copy whose node is a holder of the
+// chain. It returns "" if the state need not track the copy: the holder's own copy, an older version, or
+// work in progress.
+func (e copyClassifier) classifyOnHolder(c *placement.Chain, s UnlistedCopy, old CopyVerdict) CopyVerdict {
 	h := c.Holder(s.Node)
 	steady := e.FeatureLevel >= feature.Steady
-	// Two clusters may have used one epoch for different bytes.
-	other := steady && s.isUnproven() && s.SHA256 != c.SHA256()
+	// Two clusters may have used the same epoch for different bytes, so compare the hashes too.
+	otherContent := steady && s.isForeignOrDoubted() && s.SHA256 != c.SHA256()
 	// A node deletes superseded copies by itself, with three exceptions: foreign or doubted copies, copies
 	// with a later epoch that a restore has left, and copies with content while the chain has none.
-	stays := s.isUnproven() || (steady && (s.Epoch > h.Epoch || s.hasOnlyData(e.View, c)))
+	needsDiscardOrder := s.isForeignOrDoubted() || (steady && (s.Epoch > h.Epoch || s.hasContentChainLacks(e.View, c)))
 	switch {
-	case s.Epoch == h.Epoch && !other:
+	case s.Epoch == h.Epoch && !otherContent:
 		return ""
 	case old == CopyAdopt && (h.Phase == placement.Pulling || h.Lost || h.Unconfirmed):
-		return CopyAdopt // the node has not taken over the epoch yet
-	case stays && erasure.Allowed(e.erasureFacts(c, s, old)):
+		return CopyAdopt // the node has not finished adopting the copy
+	case needsDiscardOrder && erasure.Allowed(e.erasureFacts(c, s, old)):
 		return CopyDiscard
-	case stays, !c.EverReady:
+	case needsDiscardOrder, !c.EverReady:
 		return CopyWait
 	case steady && old == CopyDiscard:
 		return CopyDiscard // the copy's version has ended, or its space is needed
@@ -119,21 +123,21 @@ func (s UnlistedCopy) isContentOf(c *placement.Chain) bool {
 	return c != nil && s.SHA256 != "" && s.SHA256 == c.SHA256()
 }
 
-// isNeededNow reports whether the copy has the current content of a chain that has no live copy. The chain
-// may adopt it even under the restore guard, because the chain is otherwise unavailable.
-func (s UnlistedCopy) isNeededNow(v *placement.View, c *placement.Chain, deleted tombstones) bool {
+// canReviveChain reports whether the copy has the current content of a chain that has no live copy. Such a
+// chain is unavailable, so it may adopt the copy even under the restore guard.
+func (s UnlistedCopy) canReviveChain(v *placement.View, c *placement.Chain, deleted tombstones) bool {
 	return v.FeatureLevel >= VersionsLevel && v.Node(s.Node).EmptyReady() &&
-		s.isContentOf(c) && !s.isDeleted(deleted) && v.LiveCount(c) == 0
+		s.isContentOf(c) && !s.isOfDeletedChain(deleted) && v.LiveCount(c) == 0
 }
 
-// hasOnlyData reports whether the copy has content while its chain has none, so that nothing
+// hasContentChainLacks reports whether the copy has content while its chain has none, so that nothing
 // could replace it.
-func (s UnlistedCopy) hasOnlyData(v *placement.View, c *placement.Chain) bool {
+func (s UnlistedCopy) hasContentChainLacks(v *placement.View, c *placement.Chain) bool {
 	return v.FeatureLevel >= feature.Adoption && s.SHA256 != "" && c.Content == nil
 }
 
-// isOnlyInRunner reports whether s is a runner's own data, while c has only the empty copies of the built-in store
-// (docs/internals/rules.md#s2).
+// isOnlyInRunner reports whether a runner manages the copy, while all ready copies of the chain are empty
+// ones in built-in stores (docs/internals/rules.md#s2). Those cannot replace the runner's data.
 func (s UnlistedCopy) isOnlyInRunner(v *placement.View, c *placement.Chain) bool {
 	inRunner := func(h placement.Holder) bool { return h.Phase == placement.Ready && !v.Node(h.Node).EmptyReady() }
 	return v.FeatureLevel >= feature.Steady && v.Node(s.Node).HasRunner() && c.Content == nil &&
@@ -147,9 +151,10 @@ func (s UnlistedCopy) countsAsCurrent(c *placement.Chain, verdict CopyVerdict) b
 	return s.SHA256 == c.SHA256() && (verdict == CopyAdopt || s.SHA256 != "" || later)
 }
 
-// mayStay reports whether a copy of the chain may remain on the node. If not, the copy is adopted only when
-// no other is live. Otherwise the chain would adopt it and the scheduler would remove it, over and over.
-func mayStay(v *placement.View, c *placement.Chain, node placement.NodeID) bool {
+// mayKeepCopyOn reports whether the scheduler would leave a copy of the chain on the node. Adoption checks
+// this to avoid a loop, in which the chain adopts a copy, the scheduler removes it, and the chain adopts it
+// again.
+func mayKeepCopyOn(v *placement.View, c *placement.Chain, node placement.NodeID) bool {
 	switch n := v.Node(node); {
 	case n.Draining():
 		return false
@@ -160,30 +165,31 @@ func mayStay(v *placement.View, c *placement.Chain, node placement.NodeID) bool 
 	return ok
 }
 
-// wouldAdopt reports whether the copy's chain is short of copies, and would adopt this one with the node's
-// next inventory. An external runner sends an inventory only when asked.
+// wouldAdopt reports whether the chain is short of copies, and would adopt this copy at the node's next
+// inventory. The caller then requests an inventory, because an external runner sends none unasked.
 func (v *View) wouldAdopt(s UnlistedCopy) bool {
 	c := v.Chain(s.Chain)
 	return c != nil && v.FeatureLevel >= feature.Adoption && v.RestoreGuard == nil && s.Verdict != CopyDiscard &&
 		c.Holder(s.Node) == nil && !c.BackedOff(s.Node, v.Now) && v.Missing(c) > 0 &&
-		v.evidence().judge(c, s, s.Verdict) == CopyAdopt
+		v.copyClassifier().classify(c, s, s.Verdict) == CopyAdopt
 }
 
 // wouldDiscard reports whether the node's next inventory would make the state discard or forget the copy.
-// The node may send an inventory only when asked.
+// The caller then requests an inventory, because the node may send none unasked.
 func (v *View) wouldDiscard(s UnlistedCopy) bool {
 	c := v.Chain(s.Chain)
 	if c != nil && c.Holder(s.Node) != nil {
-		next := v.evidence().judgeOnHolder(c, s, s.Verdict)
+		next := v.copyClassifier().classifyOnHolder(c, s, s.Verdict)
 		superseded := next == "" && c.Content != nil && v.Live(c, c.Holder(s.Node))
 		return s.Verdict != CopyDiscard && (next == CopyDiscard || superseded)
 	}
-	return s.Verdict != CopyDiscard && v.evidence().judge(c, s, s.Verdict) == CopyDiscard
+	return s.Verdict != CopyDiscard && v.copyClassifier().classify(c, s, s.Verdict) == CopyDiscard
 }
 
-// mayDiscard checks a discard verdict again just before the node gets the order. The copies that replaced
-// this one may be gone by now, and under a restore guard nothing is discarded (docs/internals/rules.md#s5).
+// mayDiscard reports whether a copy that is marked for discarding is still safe to delete
+// (docs/internals/rules.md#s5). The check runs just before the node gets the order, because the chain's
+// other copies may have been lost since. Nothing is discarded under a restore guard.
 func (v *View) mayDiscard(s UnlistedCopy) bool {
 	return s.Verdict == CopyDiscard && v.RestoreGuard == nil &&
-		v.evidence().judge(v.Chain(s.Chain), s, CopyDiscard) == CopyDiscard
+		v.copyClassifier().classify(v.Chain(s.Chain), s, CopyDiscard) == CopyDiscard
 }

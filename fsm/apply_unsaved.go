@@ -26,7 +26,8 @@ const (
 	EndingInterrupted Ending = "interrupted"
 )
 
-// endingWithoutRelease returns the ending of an owner whose lease is over. If a hand-over was under way, it has failed.
+// endingWithoutRelease returns the [Ending] for an owner whose lease ended before it released the chain.
+// That is EndingAborted if a hand-over has failed, and otherwise EndingInterrupted.
 func (t *tx) endingWithoutRelease(o *placement.Owner) Ending {
 	failed := true
 	switch o.Yielding {
@@ -51,8 +52,8 @@ func (t *tx) mayChangeInPlace(c *placement.Chain, node placement.NodeID) bool {
 	return t.level >= feature.Unsaved && c.SHA256() == "" && c.Spec.Acks == nil && t.node(node).HasRunner()
 }
 
-// noteEnding updates Holder.Unsaved and Holder.Interrupted for an owner that has just lost its chain.
-func (t *tx) noteEnding(o *placement.Owner, ending Ending) {
+// noteOwnershipEnd updates Holder.Unsaved and Holder.Interrupted for an owner that has just lost its chain.
+func (t *tx) noteOwnershipEnd(o *placement.Owner, ending Ending) {
 	old := t.chain(o.Chain)
 	if old == nil || o.Yielding == placement.YieldDeleted || old.Holder(o.Node) == nil {
 		return
@@ -62,12 +63,15 @@ func (t *tx) noteEnding(o *placement.Owner, ending Ending) {
 	}
 	c := old.Clone()
 	h := c.Holder(o.Node)
-	// A copy that is unsaved because a hand-over failed keeps that stronger protection after a later crash.
+	// Once a failed hand-over has left a copy unsaved, a later crash must not mark it as merely Interrupted,
+	// which would protect it less.
 	failed := ending == EndingAborted || (h.Unsaved && !h.Interrupted)
 	switch ending {
 	case "":
 	case EndingYielded, EndingStopped:
-		// A move asks for the chain only once the new copy is ready. A stop and a new spec do not wait for that.
+		// Even a clean release leaves the copy unsaved if a move's target may have missed the last writes. A
+		// hand-over for a move waits until the target is ready, but a node's stop or a change of the spec does
+		// not.
 		early := ending == EndingStopped || o.Yielding == placement.YieldUnowned
 		h.Unsaved = early && len(c.Moves) > 0
 	default:
@@ -78,17 +82,17 @@ func (t *tx) noteEnding(o *placement.Owner, ending Ending) {
 	case h.Unsaved && h.Phase == placement.Dropping:
 		t.putChain(c)
 	case *h != *old.Holder(o.Node):
-		t.setChain(c) // the change of the owner has just given it a revision
+		t.setChain(c) // the owner's change has already given the chain a new revision
 	}
 }
 
-// spareUnsaved keeps the unsaved copies that a chain is about to drop. It removes their holders, which ends
+// detachUnsavedCopies keeps the unsaved copies that a chain is about to drop. It removes their holders, which ends
 // their moves, and returns their nodes. It skips the current owner's copy, because the owner may still save
 // its writes. c must be a writable clone.
-func (t *tx) spareUnsaved(c *placement.Chain) (nodes []placement.NodeID) {
+func (t *tx) detachUnsavedCopies(c *placement.Chain) (nodes []placement.NodeID) {
 	for i := range c.Holders {
 		h := &c.Holders[i]
-		if h.Unsaved && h.Phase == placement.Dropping && !t.isOwner(c, h.Node) && t.keepUnsaved(c, h) {
+		if h.Unsaved && h.Phase == placement.Dropping && !t.isOwner(c, h.Node) && t.keepUnsavedCopy(c, h) {
 			nodes = append(nodes, h.Node)
 		}
 	}
@@ -103,9 +107,9 @@ func (t *tx) isOwner(c *placement.Chain, node placement.NodeID) bool {
 	return !o.Vacant() && o.Node == node && o.Yielding != placement.YieldDeleted
 }
 
-// keepUnsaved records a holder's copy as an orphan that expires, and reports whether it did. The caller
+// keepUnsavedCopy records a holder's copy as an orphan that expires, and reports whether it did. The caller
 // removes the holder from the chain.
-func (t *tx) keepUnsaved(c *placement.Chain, h *placement.Holder) bool {
+func (t *tx) keepUnsavedCopy(c *placement.Chain, h *placement.Holder) bool {
 	if !t.mayChangeInPlace(c, h.Node) || t.config.DeleteGrace == 0 {
 		return false
 	}
@@ -114,13 +118,13 @@ func (t *tx) keepUnsaved(c *placement.Chain, h *placement.Holder) bool {
 		Verdict: CopyWait, Doubted: true, Expires: t.now.Add(t.config.DeleteGrace), Interrupted: h.Interrupted,
 	})
 	t.noteChange(Change{Revision: t.nextRevision(), Kind: ChangeNode, ID: string(h.Node)})
-	t.setForeign(c)
+	t.setForeignNodes(c)
 	return true
 }
 
-// reviewUnsaved returns the record of a kept unsaved copy, updated for the given time. The copy may have
+// updatedUnsavedCopy returns the record of a kept unsaved copy, updated for the given time. The copy may have
 // expired, or its node may be needed for a new copy.
-func reviewUnsaved(v *placement.View, x UnlistedCopy, now placement.Time) UnlistedCopy {
+func updatedUnsavedCopy(v *placement.View, x UnlistedCopy, now placement.Time) UnlistedCopy {
 	c := v.Chain(x.Chain)
 	if c == nil { // a restore has forgotten the chain, so only an operator can decide
 		x.Expires = placement.Never
@@ -134,37 +138,37 @@ func reviewUnsaved(v *placement.View, x UnlistedCopy, now placement.Time) Unlist
 		x.Verdict = CopyDiscard
 	case x.Interrupted: // the scheduler decides when a new copy replaces it
 	case h == nil: // otherwise its node is getting the new copy already
-		x.GivesWay = !needed && lacksTarget(v, c, x.Node)
+		x.GivesWay = !needed && lacksOtherTarget(v, c, x.Node)
 	}
 	return x
 }
 
-// lacksTarget reports whether the chain needs a new copy, and no node other than the given one may take it.
+// lacksOtherTarget reports whether the chain needs a new copy, and no node other than the given one may take it.
 // A drain or a violated constraint always needs the new copy. A repair needs it only when at most one live
 // copy is left; until then, the unsaved writes on the node matter more.
-func lacksTarget(v *placement.View, c *placement.Chain, last placement.NodeID) bool {
-	leaves := slices.IndexFunc(c.Holders, func(h placement.Holder) bool { return !mayStay(v, c, h.Node) })
+func lacksOtherTarget(v *placement.View, c *placement.Chain, except placement.NodeID) bool {
+	leavingIndex := slices.IndexFunc(c.Holders, func(h placement.Holder) bool { return !mayKeepCopyOn(v, c, h.Node) })
 	var from placement.NodeID
 	switch {
 	case len(c.Moves) > 0:
 		return false
-	case leaves >= 0:
-		from = c.Holders[leaves].Node
+	case leavingIndex >= 0:
+		from = c.Holders[leavingIndex].Node
 	case v.Missing(c) <= 0, v.LiveCount(c) > 1:
 		return false
 	}
 	found := false
 	v.Nodes.Ascend("", func(id placement.NodeID, _ *placement.Node) bool {
-		found = id != last && v.TargetCode(c, id) == placement.Accepted && v.MayIsolate(c, from, id).OK()
+		found = id != except && v.TargetCode(c, id) == placement.Accepted && v.MayIsolate(c, from, id).OK()
 		return !found
 	})
 	return !found
 }
 
-// sweepUnsaved applies [reviewUnsaved] to all kept unsaved copies.
+// sweepUnsaved applies [updatedUnsavedCopy] to all kept unsaved copies.
 func (s *state) sweepUnsaved() {
 	for _, old := range mapOf(s.unlisted.expiring).Values() {
-		x := reviewUnsaved(new(s.liveView()), old, s.now)
+		x := updatedUnsavedCopy(new(s.liveView()), old, s.now)
 		if x == old {
 			continue
 		}
@@ -172,16 +176,16 @@ func (s *state) sweepUnsaved() {
 		s.noteChange(Change{Revision: s.nextRevision(), Kind: ChangeNode, ID: string(x.Node)})
 		if c := s.nonPoolChain(x.Chain); c != nil {
 			c = c.Clone()
-			s.setForeign(c)
+			s.setForeignNodes(c)
 			s.putChain(c)
 		}
 	}
 }
 
-// isUnsavedDue reports whether a log entry at that time would change a kept unsaved copy.
-func (v *View) isUnsavedDue(now placement.Time) bool {
+// needsUnsavedSweep reports whether a log entry at that time would change a kept unsaved copy.
+func (v *View) needsUnsavedSweep(now placement.Time) bool {
 	for _, x := range mapOf(v.unlisted.expiring).Scan {
-		if reviewUnsaved(&v.View, x, now) != x {
+		if updatedUnsavedCopy(&v.View, x, now) != x {
 			return true
 		}
 	}
@@ -191,9 +195,9 @@ func (v *View) isUnsavedDue(now placement.Time) bool {
 // discardUnsaved discards the kept unsaved copies of a chain that is deleted. Runners keep no copies of a
 // deleted chain (docs/internals/rules.md#s29), and a new chain with the same id must not adopt them.
 func (t *tx) discardUnsaved(id placement.ChainID) {
-	for _, x := range t.unlisted.of(id) {
+	for _, x := range t.unlisted.ofChain(id) {
 		if x.isExpiring() {
-			t.discard(x)
+			t.discardCopy(x)
 			t.noteChange(Change{Revision: t.nextRevision(), Kind: ChangeNode, ID: string(x.Node)})
 		}
 	}

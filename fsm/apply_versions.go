@@ -7,9 +7,9 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// A content that was deleted or replaced on purpose stays on its disks for Config.DeleteGrace, so that the
-// step can be undone (docs/internals/rules.md#s29). Only the built-in store keeps contents;
-// apply_versions_replicas.go has the versions of databases.
+// When a chain is deleted, or an operator replaces its content, the old content stays on disk as a kept
+// version for Config.DeleteGrace (docs/internals/rules.md#s29). The operator can undo the change during
+// that time. This file covers the built-in store; apply_versions_replicas.go covers databases.
 
 // UndeleteChain brings back a deleted chain with its spec and content. Added in feature level 6.
 type UndeleteChain struct {
@@ -41,13 +41,14 @@ func (*UndeleteChain) kind() opKind  { return opUndeleteChain }
 func (*RevertChain) kind() opKind    { return opRevertChain }
 func (*PurgeVersions) kind() opKind  { return opPurgeVersions }
 
-// keepsVersions reports whether a node has the built-in store.
+// keepsVersions reports whether a node can keep old contents. That needs the built-in store, and
+// [VersionsLevel].
 func (s *state) keepsVersions(node placement.NodeID) bool {
 	return s.level >= VersionsLevel && s.node(node).EmptyReady()
 }
 
-// contentAsVersion returns the current content of c as a version that expires, with the copies that
-// can be kept. It has no hash if no built-in store can have it.
+// contentAsVersion describes the chain's current content as a kept version that expires. The version lists
+// only copies in built-in stores. Its hash is empty if no built-in store can have the content.
 func (s *state) contentAsVersion(c *placement.Chain, why VersionState) Version {
 	v := Version{State: why, Kept: s.rev, Expires: s.now.Add(s.config.DeleteGrace)}
 	if c.SHA256() == "" {
@@ -60,7 +61,7 @@ func (s *state) contentAsVersion(c *placement.Chain, why VersionState) Version {
 		v.SizeBytes = c.Content.Size
 	}
 	add := func(node placement.NodeID, epoch placement.Epoch) {
-		if s.keepsVersions(node) && v.indexOn(node) < 0 {
+		if s.keepsVersions(node) && v.copyIndexOn(node) < 0 {
 			v.SHA256, v.SizeBytes = c.Content.SHA256, c.Content.Size
 			v.Copies = append(v.Copies, VersionCopy{node, epoch, orderOfVersion(c.Content.Version)})
 		}
@@ -72,15 +73,16 @@ func (s *state) contentAsVersion(c *placement.Chain, why VersionState) Version {
 			add(h.Node, h.Epoch)
 		}
 	}
-	for _, x := range s.unlisted.of(c.ID) { // such as those of a chain that has just been undeleted
+	for _, x := range s.unlisted.ofChain(c.ID) { // such as those of a chain that has just been undeleted
 		if x.SHA256 == c.SHA256() && !x.Foreign && (steady || x.Verdict != CopyDiscard) {
 			add(x.Node, x.Epoch)
 		}
 	}
-	// If no copy is known, a pulling holder has no source but its own disk, so it may have the content.
-	unknown := len(v.Copies) == 0 && why == VersionDeleted
+	// With no known copy to pull from, a pulling holder can only be looking on its own disk. It may find the
+	// content there, so the version lists that holder too.
+	noCopyKnown := len(v.Copies) == 0 && why == VersionDeleted
 	for _, h := range c.Holders { // a holder may have adopted a copy without reporting it yet
-		pulls := unknown && h.Phase == placement.Pulling
+		pulls := noCopyKnown && h.Phase == placement.Pulling
 		if s.level >= placement.KeptDataLevel && (pulls || s.unlisted.isAdopting(h.Node, c.ID)) {
 			add(h.Node, h.Epoch)
 		}
@@ -89,7 +91,7 @@ func (s *state) contentAsVersion(c *placement.Chain, why VersionState) Version {
 }
 
 // keepContent keeps the current content of c, which is about to be deleted or replaced.
-func (t *tx) keepContent(p *chainPast, c *placement.Chain, why VersionState) Version {
+func (t *tx) keepContent(p *versionHistory, c *placement.Chain, why VersionState) Version {
 	v := t.contentAsVersion(c, why)
 	v.Wall, v.Actor, v.Reason = t.batch.Wall, t.op.Actor, t.op.Reason
 	if why == VersionDeleted {
@@ -103,10 +105,10 @@ func (t *tx) keepContent(p *chainPast, c *placement.Chain, why VersionState) Ver
 
 // keepVersion adds a version to a chain's kept versions. It replaces any version with the same hash, and
 // takes over that version's copies.
-func (s *state) keepVersion(p *chainPast, v Version) {
-	if i := p.index(v.SHA256); i >= 0 {
-		for _, c := range p.take(i).Copies {
-			if v.indexOn(c.Node) < 0 {
+func (s *state) keepVersion(p *versionHistory, v Version) {
+	if i := p.indexOfHash(v.SHA256); i >= 0 {
+		for _, c := range p.removeAt(i).Copies {
+			if v.copyIndexOn(c.Node) < 0 {
 				v.Copies = append(v.Copies, c)
 			}
 		}
@@ -117,11 +119,11 @@ func (s *state) keepVersion(p *chainPast, v Version) {
 	p.versions = append(p.versions, v)
 	// Versions without an Actor were found in inventories. They do not count towards versionsMax, or they
 	// would push out the versions with which an operator can undo a change.
-	counts := func(x Version) bool { return s.level < feature.Steady || x.Actor != "" }
-	expires := func(x Version) bool { return counts(x) && x.Expires != placement.Never }
-	counted := slices.DeleteFunc(slices.Clone(p.versions), func(x Version) bool { return !counts(x) })
+	countsToLimit := func(x Version) bool { return s.level < feature.Steady || x.Actor != "" }
+	expires := func(x Version) bool { return countsToLimit(x) && x.Expires != placement.Never }
+	counted := slices.DeleteFunc(slices.Clone(p.versions), func(x Version) bool { return !countsToLimit(x) })
 	if i := slices.IndexFunc(p.versions, expires); len(counted) > versionsMax && i >= 0 {
-		s.releaseVersion(p.chain, p.take(i))
+		s.discardVersion(p.chain, p.removeAt(i))
 	}
 }
 
@@ -136,52 +138,54 @@ func (v *Version) asUnlisted(id placement.ChainID, c VersionCopy) UnlistedCopy {
 	}
 }
 
-// releaseVersion lets the nodes delete the copies of a version that is no longer kept. A node with a
-// task for the chain needs no order for that epoch: it deletes superseded versions by itself.
-func (s *state) releaseVersion(id placement.ChainID, v Version) {
+// discardVersion orders nodes to delete the copies of a version that is no longer kept. A copy under the
+// epoch of a node's current task needs no order, because the node deletes superseded contents of that epoch
+// by itself.
+func (s *state) discardVersion(id placement.ChainID, v Version) {
 	c := s.chain(id)
 	for _, at := range v.Copies {
 		if v.Data != "" {
-			s.setMinInventory(at.Node, s.nextRevision()) // an older inventory would undo the discard
+			s.ignoreInventoriesBefore(at.Node, s.nextRevision()) // an older inventory would undo the discard
 		}
 		hasTask := v.Data == "" && c != nil && c.Content != nil && c.Holder(at.Node) != nil
 		if !hasTask || (s.level >= feature.Steady && c.Holder(at.Node).Epoch != at.Epoch) {
-			s.discard(v.asUnlisted(id, at))
+			s.discardCopy(v.asUnlisted(id, at))
 		}
 	}
 }
 
-// discard orders a node to delete a copy that is no longer kept.
-func (s *state) discard(x UnlistedCopy) {
+// discardCopy orders a node to delete a copy that is no longer kept.
+func (s *state) discardCopy(x UnlistedCopy) {
 	x.Verdict = CopyDiscard
 	s.unlisted.set(x)
 }
 
-// releaseAll gives up all versions in p.
-func (s *state) releaseAll(p *chainPast) {
+// discardAllVersions ends all kept versions of a chain, so that their copies are deleted.
+func (s *state) discardAllVersions(p *versionHistory) {
 	for _, v := range p.versions {
-		s.releaseVersion(p.chain, v)
+		s.discardVersion(p.chain, v)
 	}
 	p.versions = nil
 }
 
-// keepDeleted updates the chainPast of a chain that is about to be deleted. It returns what is kept of the
-// chain's content.
-func (t *tx) keepDeleted(c *placement.Chain, final bool) (p *chainPast, kept Version) {
-	if t.canKeepData(c) {
-		return t.keepDeletedData(c, final), kept
+// keepDeletedContent prepares the deletion of a chain. It returns the chain's updated version history,
+// which the caller stores, and the version that keeps the content for an undelete. A purge keeps no such
+// version.
+func (t *tx) keepDeletedContent(c *placement.Chain, purge bool) (p *versionHistory, kept Version) {
+	if t.canKeepDatabase(c) {
+		return t.keepDeletedDatabase(c, purge), kept
 	}
-	final = final || (c.Spec.Acks != nil && t.level < placement.KeptDataLevel)
-	p = t.past.edit(c.ID)
+	purge = purge || (c.Spec.Acks != nil && t.level < placement.KeptDataLevel)
+	p = t.versions.cloneOf(c.ID)
 	t.startExpiries(p)
-	t.noteReplaced(p, c) // a node that is away may have a newer version, which an undelete needs
-	p.refused, p.fencedToken = nil, 0
-	if final || t.config.DeleteGrace == 0 {
-		p.gaps = nil
+	t.noteContentReplaced(p, c) // an absent node may have newer content, which must be kept for an undelete
+	p.refusedUploads, p.fencedToken = nil, 0
+	if purge || t.config.DeleteGrace == 0 {
+		p.lostRanges = nil
 		return p, kept
 	}
 	if c.Content == nil && c.Spec.Acks == nil {
-		t.keepUnadopted(p)
+		t.keepAdoptableCopies(p)
 	}
 	return p, t.keepContent(p, c, VersionDeleted)
 }
@@ -190,7 +194,7 @@ func (t *tx) purgeChain(b *PurgeChain) Result {
 	switch {
 	case t.level < VersionsLevel:
 		return t.needsUpgrade("purge")
-	case t.chain(b.Chain) == nil && b.IfGeneration == 0 && len(t.past.of(b.Chain).versions) > 0:
+	case t.chain(b.Chain) == nil && b.IfGeneration == 0 && len(t.versions.of(b.Chain).versions) > 0:
 		return t.purgeVersions(&PurgeVersions{b.Chain})
 	}
 	return t.deleteOrPurge((*DeleteChain)(b), true)
@@ -207,8 +211,8 @@ func (t *tx) undeleteChain(b *UndeleteChain) Result {
 	if t.level < VersionsLevel {
 		return t.needsUpgrade("undelete")
 	}
-	p := t.past.edit(b.Chain)
-	i := p.lastDeleted()
+	p := t.versions.cloneOf(b.Chain)
+	i := p.lastDeletedIndex()
 	switch {
 	case t.chain(b.Chain) != nil && i >= 0 && t.level >= placement.KeptDataLevel &&
 		(t.chain(b.Chain).Spec.Acks == nil) != (p.versions[i].Spec.Acks == nil):
@@ -219,7 +223,7 @@ func (t *tx) undeleteChain(b *UndeleteChain) Result {
 		return refuse(placement.Exists, "chain %s has been created again; to give it the deleted content: holdfast chain revert %[1]s --to %.12s", b.Chain, p.versions[i].SHA256)
 	case t.chain(b.Chain) != nil:
 		return refuse(placement.Exists, "chain %s exists", b.Chain)
-	case i < 0 && len(t.unlisted.usable(b.Chain, t.tombstones)) > 0:
+	case i < 0 && len(t.unlisted.usableCopies(b.Chain, t.tombstones)) > 0:
 		return refuse(placement.UnknownChain, "chain %s was not deleted, but nodes have copies of it; to create it from them: holdfast chain adopt --dry-run", b.Chain)
 	case i < 0 && t.level >= placement.KeptDataLevel:
 		return refuse(placement.UnknownChain, "nothing is kept of a chain %s: it never existed, belonged to a "+
@@ -236,13 +240,13 @@ func (t *tx) undeleteChain(b *UndeleteChain) Result {
 	case p.versions[i].SHA256 != "" && len(p.versions[i].Copies) == 0:
 		return refuse(placement.LastCopy, "no copy of the deleted chain %s is left: they gave way to other data, or their nodes were removed", b.Chain)
 	}
-	if r := t.mayCreate(b.Chain, p.versions[i].Spec); !r.OK() {
+	if r := t.mayCreateChain(b.Chain, p.versions[i].Spec); !r.OK() {
 		return r
 	}
-	if r := t.mayTakeData(b.Chain); p.versions[i].Data != "" && !r.OK() {
+	if r := t.checkNoEarlierOwner(b.Chain); p.versions[i].Data != "" && !r.OK() {
 		return r
 	}
-	v := p.take(i)
+	v := p.removeAt(i)
 	for k := range p.versions {
 		if p.versions[k].State == VersionFound {
 			p.versions[k].Expires = placement.Never
@@ -250,27 +254,27 @@ func (t *tx) undeleteChain(b *UndeleteChain) Result {
 	}
 	c := &placement.Chain{ID: b.Chain, Spec: v.Spec, Generation: placement.Generation(t.nextRevision())}
 	if v.Data != "" {
-		t.takeData(c, v)
+		t.adoptDatabaseVersion(c, v)
 	} else if v.SHA256 != "" {
-		t.keepOrphans(p, v.SHA256)
+		t.keepUnlistedAsVersions(p, v.SHA256)
 		t.adoptVersion(c, v)
 	}
-	if v.SHA256 != "" || len(p.gaps) > 0 { // nodes that return have copies of this chain, not of a deleted one
+	if v.SHA256 != "" || len(p.lostRanges) > 0 { // copies on returning nodes must no longer count as deleted
 		t.confirmDiscards(c.ID)
 		t.forgetTombstone(c.ID)
 	}
-	t.setForeign(c)
+	t.setForeignNodes(c)
 	t.putChain(c)
-	t.putPast(p)
+	t.putVersionHistory(p)
 	return Result{Created: true, Chain: t.chain(c.ID)}
 }
 
-// confirmDiscards keeps a deletion's discard orders to runners in force when an undelete removes the
-// tombstone. The runners' copies have no hash, and could otherwise be mistaken for copies of the undeleted
-// chain.
+// confirmDiscards makes sure that runners still delete a deleted chain's copies after an undelete has
+// removed the tombstone. These copies have no hash, so they could otherwise be mistaken for copies of the
+// undeleted chain.
 func (t *tx) confirmDiscards(id placement.ChainID) {
-	for _, s := range t.unlisted.of(id) {
-		ordered := s.Verdict == CopyDiscard && s.SHA256 == "" && s.isDeleted(t.tombstones)
+	for _, s := range t.unlisted.ofChain(id) {
+		ordered := s.Verdict == CopyDiscard && s.SHA256 == "" && s.isOfDeletedChain(t.tombstones)
 		if t.level >= feature.Steady && ordered && t.node(s.Node).HasRunner() {
 			s.Doubted = true // a discard verdict on a doubted copy is final
 			t.unlisted.set(s)
@@ -287,15 +291,15 @@ func (t *tx) revertChain(b *RevertChain) Result {
 	case old == nil:
 		return unknownChain(b.Chain)
 	case old.Spec.Acks != nil && t.level >= placement.KeptDataLevel:
-		return t.revertData(b)
+		return t.revertDatabase(b)
 	case old.Spec.Acks != nil:
 		return refused(old.MayHaveContent())
 	case !isSHA256(b.SHA256):
 		return refuse(placement.Invalid, "sha256: %.80q is not a lower-case hexadecimal SHA-256", b.SHA256)
-	case b.SHA256 == old.SHA256() && t.past.of(b.Chain).searchSince == 0:
+	case b.SHA256 == old.SHA256() && t.versions.of(b.Chain).searchSince == 0:
 		return Result{Chain: old}
 	}
-	p := t.past.edit(b.Chain)
+	p := t.versions.cloneOf(b.Chain)
 	all := versionsOf(p, old, t.unlisted, t.level)
 	i := slices.IndexFunc(all, func(v Version) bool { return v.SHA256 == b.SHA256 && len(v.Copies) > 0 })
 	if i < 0 {
@@ -312,10 +316,10 @@ func (t *tx) revertChain(b *RevertChain) Result {
 		return refusal
 	}
 	c := old.Clone()
-	t.noteReplaced(p, old)
+	t.noteContentReplaced(p, old)
 	t.startExpiries(p)
-	t.switchTo(p, c, all[i])
-	t.putPast(p)
+	t.switchToVersion(p, c, all[i])
+	t.putVersionHistory(p)
 	t.putChain(c)
 	return Result{Chain: c}
 }
@@ -330,21 +334,21 @@ func (t *tx) mayRevertTo(b *RevertChain, v *Version) Result {
 		b.SHA256, b.Chain, v.Copies[0].Node)
 }
 
-// switchTo makes a version the chain's current content, and keeps the replaced content. It also fences the
-// owner, which has read the replaced content, and so must not overwrite the new one. c must be a writable
+// switchToVersion makes a version the chain's current content, and keeps the old content as a version. It
+// also fences the chain's owner, whose next upload would be based on the old content. c must be a writable
 // clone.
-func (t *tx) switchTo(p *chainPast, c *placement.Chain, v Version) {
-	if i := p.index(v.SHA256); i >= 0 {
-		p.take(i)
+func (t *tx) switchToVersion(p *versionHistory, c *placement.Chain, v Version) {
+	if i := p.indexOfHash(v.SHA256); i >= 0 {
+		p.removeAt(i)
 	}
 	if v.SHA256 != c.SHA256() {
 		t.keepContent(p, c, VersionReplaced)
 	}
 	if !c.EverReady {
-		t.keepOrphans(p, v.SHA256)
+		t.keepUnlistedAsVersions(p, v.SHA256)
 	}
 	replaced := c.SHA256()
-	if m := c.Rebalance(); m != nil && m.MayCallOff() { // its victim may have the only copy of v
+	if m := c.Rebalance(); m != nil && m.MayCallOff() { // the move's victim may have the version's only copy
 		t.cancelOpenMove(c, m, placement.ReasonSuperseded, "the chain takes another version")
 	} else if m != nil {
 		removeMove(c, m.ID)
@@ -355,21 +359,21 @@ func (t *tx) switchTo(p *chainPast, c *placement.Chain, v Version) {
 			h.SHA256 = "" // the kept versions now track the replaced content
 		}
 	}
-	t.setForeign(c)
+	t.setForeignNodes(c)
 	c.AwaitsContent = false
-	c.Quarantine, c.Failures, c.Backoffs = nil, 0, nil // they concern another content
+	c.Quarantine, c.Failures, c.Backoffs = nil, 0, nil // these failures concern the old content
 	t.fenceOwner(p)
 }
 
 // fenceOwner asks the owner of a chain to yield, and refuses its further uploads.
-func (t *tx) fenceOwner(p *chainPast) {
+func (t *tx) fenceOwner(p *versionHistory) {
 	if o := t.owners.of(p.chain); !o.Vacant() {
 		p.fencedToken = o.Token
 		t.askToYield(o, "", placement.YieldReverted)
 	}
 }
 
-// adoptVersion makes the nodes that have v holders of it.
+// adoptVersion makes the chain adopt the copies of a version.
 func (t *tx) adoptVersion(c *placement.Chain, v Version) {
 	copies := convert(v.Copies, func(at VersionCopy) UnlistedCopy { return v.asUnlisted(c.ID, at) })
 	for _, x := range copies {
@@ -382,14 +386,15 @@ func (t *tx) purgeVersions(b *PurgeVersions) Result {
 	if t.level < VersionsLevel {
 		return t.needsUpgrade("purge")
 	}
-	p := t.past.edit(b.Chain)
-	// The list that the operator has seen has each content only once, so it may hide a doubted copy.
+	p := t.versions.cloneOf(b.Chain)
+	// Purge only doubted copies that the operator could see in the list of versions. That list shows each hash
+	// once, so another entry with the same hash can hide a doubted copy.
 	offered := map[string]bool{}
 	for _, v := range versionsOf(p, t.chain(b.Chain), t.unlisted, t.level) {
 		offered[v.SHA256] = len(v.Copies) > 0 && v.State != VersionForeign && v.State != VersionOlder
 	}
-	doubted := slices.DeleteFunc(t.unlisted.of(b.Chain), func(s UnlistedCopy) bool {
-		listed := t.chain(b.Chain) != nil && s.SHA256 != "" && s.Verdict == CopyWait // as found: see versionsOf
+	doubted := slices.DeleteFunc(t.unlisted.ofChain(b.Chain), func(s UnlistedCopy) bool {
+		listed := t.chain(b.Chain) != nil && s.SHA256 != "" && s.Verdict == CopyWait // versionsOf lists these as VersionFound
 		hidden := t.level >= feature.Unheard && !offered[s.SHA256]
 		return t.level < feature.Steady || !s.Doubted || !listed || hidden
 	})
@@ -405,11 +410,11 @@ func (t *tx) purgeVersions(b *PurgeVersions) Result {
 		return refuse(placement.UnknownChain, "no versions of a chain %s are kept", b.Chain)
 	}
 	for _, s := range doubted {
-		t.discard(s)
+		t.discardCopy(s)
 		t.noteChange(Change{Revision: t.nextRevision(), Kind: ChangeNode, ID: string(s.Node)})
 	}
-	t.releaseAll(p)
-	t.putPast(p)
+	t.discardAllVersions(p)
+	t.putVersionHistory(p)
 	return Result{}
 }
 

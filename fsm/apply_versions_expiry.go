@@ -7,22 +7,24 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// A kept version ends without an operator's order when its copies are gone, its time is over, or its
-// room is needed (docs/internals/rules.md#s29).
+// This file ends kept versions automatically: when their copies are gone, when they expire, or when their
+// nodes need the space (docs/internals/rules.md#s29).
 
 // forgetVersionsOn forgets the kept copies on a node that is removed.
 func (s *state) forgetVersionsOn(node placement.NodeID) {
-	for _, id := range s.past.chainsOn(node) {
-		p := s.past.edit(id)
-		s.forgetCopies(p, func(_ *Version, c VersionCopy) bool { return c.Node == node })
-		s.putPast(p)
+	for _, id := range s.versions.chainsOn(node) {
+		p := s.versions.cloneOf(id)
+		s.forgetKeptCopies(p, func(_ *Version, c VersionCopy) bool { return c.Node == node })
+		s.putVersionHistory(p)
 	}
 }
 
-// forgetCopies removes the kept copies for which gone returns true, and reports whether there were any. A
-// version without copies is removed too, unless it records a deleted chain, or is replaced content that a
-// node may still report before it expires.
-func (s *state) forgetCopies(p *chainPast, gone func(*Version, VersionCopy) bool) bool {
+// forgetKeptCopies removes the kept copies for which gone returns true, and reports whether there were any.
+//
+// It also removes versions that have no copy left, with two exceptions. A deleted chain's version stays,
+// because it holds the spec. A replaced content usually stays until it expires, because a node may still
+// report a copy.
+func (s *state) forgetKeptCopies(p *versionHistory, gone func(*Version, VersionCopy) bool) bool {
 	changed := false
 	for i := range p.versions {
 		v := &p.versions[i]
@@ -39,8 +41,8 @@ func (s *state) forgetCopies(p *chainPast, gone func(*Version, VersionCopy) bool
 
 // updateEpochs sets the epoch of each kept copy on a node to the epoch that the node's inventory reports
 // for the same hash. It reports whether anything changed.
-func (p *chainPast) updateEpochs(
-	node placement.NodeID, listed placement.Revision, items []placement.ReportItem,
+func (p *versionHistory) updateEpochs(
+	node placement.NodeID, inventoryRev placement.Revision, items []placement.ReportItem,
 ) (changed bool) {
 	for i := range p.versions {
 		v := &p.versions[i]
@@ -50,8 +52,8 @@ func (p *chainPast) updateEpochs(
 				epochs = append(epochs, item.Epoch)
 			}
 		}
-		k := v.indexOn(node)
-		if k >= 0 && v.Kept <= listed && len(epochs) > 0 && !slices.Contains(epochs, v.Copies[k].Epoch) {
+		k := v.copyIndexOn(node)
+		if k >= 0 && v.Kept <= inventoryRev && len(epochs) > 0 && !slices.Contains(epochs, v.Copies[k].Epoch) {
 			v.Copies[k].Epoch = slices.Max(epochs)
 			changed = true
 		}
@@ -61,68 +63,68 @@ func (p *chainPast) updateEpochs(
 
 // forgetLostCopy records that a kept copy is gone: its node has deleted it to make room, or it was damaged.
 func (t *tx) forgetLostCopy(b *placement.Report, item *placement.ReportItem) {
-	if _, ok := t.past.byChain.Get(item.Chain); !ok {
+	if _, ok := t.versions.byChain.Get(item.Chain); !ok {
 		return
 	}
-	p := t.past.edit(item.Chain)
-	if t.forgetCopies(p, func(v *Version, c VersionCopy) bool {
+	p := t.versions.cloneOf(item.Chain)
+	if t.forgetKeptCopies(p, func(v *Version, c VersionCopy) bool {
 		return c.Node == b.Node && c.Epoch == item.Epoch && v.SHA256 == item.SHA256 && v.Kept <= b.Revision
 	}) {
-		t.putPast(p)
+		t.putVersionHistory(p)
 	}
 }
 
-// expireVersions gives up the versions whose time is over, and the copies that do not fit the
-// capacity of their node any more.
+// expireVersions discards the kept versions that have expired, and the kept copies that no longer fit on
+// their nodes.
 func (s *state) expireVersions() {
 	for {
-		_, id, ok := s.past.expiries.Min()
-		if p := s.past.of(id); !ok || s.now < p.firstExpiry() {
+		_, id, ok := s.versions.expiries.Min()
+		if p := s.versions.of(id); !ok || s.now < p.firstExpiry() {
 			break
 		}
-		p := s.past.edit(id)
+		p := s.versions.cloneOf(id)
 		for i, v := range slices.Backward(slices.Clone(p.versions)) {
 			if v.Expires != placement.Never && s.now >= v.Expires {
-				s.releaseVersion(id, p.take(i))
+				s.discardVersion(id, p.removeAt(i))
 			}
 		}
-		s.putPast(p)
+		s.putVersionHistory(p)
 	}
-	for _, node := range mapOf(s.past.bytes).Keys() {
-		s.makeRoom(node)
+	for _, node := range mapOf(s.versions.expiringBytes).Keys() {
+		s.trimKeptCopies(node)
 	}
 }
 
-// makeRoom gives up kept copies on node until the rest fits its capacity.
-func (s *state) makeRoom(node placement.NodeID) {
+// trimKeptCopies discards expiring kept copies on a node until the node's data fits its capacity.
+func (s *state) trimKeptCopies(node placement.NodeID) {
 	live := s.liveView()
-	if s.past.excess(&live, node) <= 0 {
+	if s.versions.excessBytes(&live, node) <= 0 {
 		return
 	}
-	for _, id := range mapOf(s.past.expiries).Values() {
-		excess, p := s.past.excess(&live, node), s.past.edit(id)
+	for _, id := range mapOf(s.versions.expiries).Values() {
+		excess, p := s.versions.excessBytes(&live, node), s.versions.cloneOf(id)
 		if excess <= 0 {
 			return
 		}
-		if s.forgetCopies(p, func(v *Version, c VersionCopy) bool {
+		if s.forgetKeptCopies(p, func(v *Version, c VersionCopy) bool {
 			if c.Node != node || v.Data != "" || v.Expires == placement.Never || excess <= 0 {
 				return false
 			}
 			excess -= v.SizeBytes
-			s.releaseVersion(id, Version{SHA256: v.SHA256, SizeBytes: v.SizeBytes, Copies: []VersionCopy{c}})
-			if s.level >= feature.Steady { // else the node would keep it, as a copy that the state does not know
-				s.discard(v.asUnlisted(id, c))
+			s.discardVersion(id, Version{SHA256: v.SHA256, SizeBytes: v.SizeBytes, Copies: []VersionCopy{c}})
+			if s.level >= feature.Steady { // without an order, the node would keep the copy
+				s.discardCopy(v.asUnlisted(id, c))
 			}
 			return true
 		}) {
-			s.putPast(p)
+			s.putVersionHistory(p)
 		}
 	}
 }
 
-// excess returns how many bytes of kept copies the node must delete to fit its capacity.
-func (t pastTable) excess(v *placement.View, node placement.NodeID) int64 {
-	kept, _ := t.bytes.Get(node)
+// excessBytes returns how many bytes of kept copies the node must delete to fit its capacity.
+func (t versionTable) excessBytes(v *placement.View, node placement.NodeID) int64 {
+	kept, _ := t.expiringBytes.Get(node)
 	n, u := v.Node(node), v.Usage(node)
 	if n == nil || n.CapacityBytes == 0 {
 		return 0
@@ -130,20 +132,21 @@ func (t pastTable) excess(v *placement.View, node placement.NodeID) int64 {
 	return min(kept, u.UsedBytes+u.ReservedBytes+kept-n.CapacityBytes)
 }
 
-// VersionsExpire reports whether any kept version or unsaved copy will expire, and whether a log entry at
-// that cluster time would give one up.
+// VersionsExpire tells the leader whether expiries need a tick. The first result is true if any kept
+// version or unsaved copy has an expiry. The second is true if a log entry at the given cluster time would
+// discard or update one.
 func (v *View) VersionsExpire(now placement.Time) (later, due bool) {
-	later, due = v.pastExpires(now)
-	return later || v.unlisted.expiring.Len() > 0, due || v.isUnsavedDue(now)
+	later, due = v.keptVersionsExpire(now)
+	return later || v.unlisted.expiring.Len() > 0, due || v.needsUnsavedSweep(now)
 }
 
-func (v *View) pastExpires(now placement.Time) (later, due bool) {
-	_, id, later := v.past.expiries.Min()
-	if p := v.past.of(id); !later || now >= p.firstExpiry() {
+func (v *View) keptVersionsExpire(now placement.Time) (later, due bool) {
+	_, id, later := v.versions.expiries.Min()
+	if p := v.versions.of(id); !later || now >= p.firstExpiry() {
 		return later, later
 	}
-	v.past.bytes.Scan(func(node placement.NodeID, _ int64) bool {
-		due = v.past.excess(&v.View, node) > 0
+	v.versions.expiringBytes.Scan(func(node placement.NodeID, _ int64) bool {
+		due = v.versions.excessBytes(&v.View, node) > 0
 		return !due
 	})
 	return true, due

@@ -11,11 +11,11 @@ import (
 // Config.DeleteGrace in that case (docs/internals/rules.md#s30). It applies from [placement.KeptDataLevel]
 // on.
 
-// keepUnknown keeps a copy whose content the chain does not use. The copy joins the version with its hash,
+// keepCopyAsVersion keeps a copy whose content the chain does not use. The copy joins the version with its hash,
 // or else becomes a new version that expires.
-func (t *tx) keepUnknown(p *chainPast, sha string, size int64, at VersionCopy) {
-	if i := p.index(sha); i >= 0 {
-		if p.versions[i].indexOn(at.Node) < 0 {
+func (t *tx) keepCopyAsVersion(p *versionHistory, sha string, size int64, at VersionCopy) {
+	if i := p.indexOfHash(sha); i >= 0 {
+		if p.versions[i].copyIndexOn(at.Node) < 0 {
 			p.versions[i].Copies = append(p.versions[i].Copies, at)
 			p.versions[i].Kept = t.rev
 		}
@@ -27,80 +27,83 @@ func (t *tx) keepUnknown(p *chainPast, sha string, size int64, at VersionCopy) {
 	})
 }
 
-// keepOrphans turns a chain's unlisted contents into kept versions, except the content with the given hash.
-// They would otherwise be discarded as superseded or deleted. Foreign copies are not at that risk, and are
-// skipped.
-func (t *tx) keepOrphans(p *chainPast, except string) {
-	for _, s := range t.unlisted.usable(p.chain, t.tombstones) {
-		other := s.SHA256 != "" && s.SHA256 != except && !s.Foreign
+// keepUnlistedAsVersions turns a chain's unlisted copies into kept versions, so that they are not discarded
+// as superseded or deleted. It skips copies with the given hash, and foreign copies, which are not at that
+// risk.
+func (t *tx) keepUnlistedAsVersions(p *versionHistory, exceptHash string) {
+	for _, s := range t.unlisted.usableCopies(p.chain, t.tombstones) {
+		other := s.SHA256 != "" && s.SHA256 != exceptHash && !s.Foreign
 		if t.level >= placement.KeptDataLevel && other && t.keepsVersions(s.Node) {
-			t.keepUnknown(p, s.SHA256, s.SizeBytes, s.versionCopy())
+			t.keepCopyAsVersion(p, s.SHA256, s.SizeBytes, s.versionCopy())
 		}
 	}
 }
 
-// keepUndecided is called when a chain gets its first copy without adopting one. Nodes may have other
-// contents with the chain's id. Nobody has rejected those, so they are kept until an operator decides.
-func (t *tx) keepUndecided(c *placement.Chain) {
+// keepUnlistedForOperator is called when a chain gets its first copy without adopting one. Nodes may have
+// other contents with the chain's id. These become kept versions without an expiry, because no operator has
+// rejected them.
+func (t *tx) keepUnlistedForOperator(c *placement.Chain) {
 	if t.level < placement.KeptDataLevel || t.unlisted.byChain.Len() == 0 || c.Spec.Acks != nil {
 		return
 	}
-	p := t.past.edit(c.ID)
+	p := t.versions.cloneOf(c.ID)
 	known := len(p.versions)
-	t.keepOrphans(p, c.SHA256())
+	t.keepUnlistedAsVersions(p, c.SHA256())
 	for i := known; i < len(p.versions); i++ {
 		p.versions[i].State = VersionFound
 		p.versions[i].Expires = placement.Never
 	}
-	t.past.set(p) // no notification: the chain's own change wakes the nodes
+	t.versions.set(p) // no notification: the chain's own change wakes the nodes
 }
 
-// keepUnadopted is called when a chain without content is deleted. It keeps the copies that the chain might
-// still have adopted.
-func (t *tx) keepUnadopted(p *chainPast) {
-	t.keepOrphans(p, "")
-	if t.level >= placement.KeptDataLevel && t.guard != nil {
-		p.addGap(versionGap{Before: t.rev})
+// keepAdoptableCopies is called when a chain without content is deleted. It turns the chain's unlisted
+// copies into kept versions, because the chain might still have adopted them.
+func (t *tx) keepAdoptableCopies(p *versionHistory) {
+	t.keepUnlistedAsVersions(p, "")
+	if t.level >= placement.KeptDataLevel && t.restoreGuard != nil {
+		p.addLostRange(lostRange{Before: t.rev})
 	}
 }
 
-// searchAgain applies to a chain that has lost its content, and searches for a surviving version. It
-// forgets the copies that keepUnknown has kept on a node, so that the search finds them anew and they no
-// longer expire. It reports whether there were any.
-func (t *tx) searchAgain(p *chainPast, on placement.NodeID) bool {
+// forgetAutoKeptCopies forgets the copies on a node that were kept automatically, if the chain is searching
+// for a surviving version. The search then finds these copies in the node's inventory, and keeps them
+// without an expiry. The result reports whether any copy was forgotten.
+func (t *tx) forgetAutoKeptCopies(p *versionHistory, on placement.NodeID) bool {
 	if p.searchSince == 0 || t.level < placement.KeptDataLevel {
 		return false
 	}
-	return t.forgetCopies(p, func(v *Version, at VersionCopy) bool {
-		deleted := UnlistedCopy{Chain: p.chain, Epoch: at.Epoch}.isDeleted(t.tombstones)
+	return t.forgetKeptCopies(p, func(v *Version, at VersionCopy) bool {
+		deleted := UnlistedCopy{Chain: p.chain, Epoch: at.Epoch}.isOfDeletedChain(t.tombstones)
 		return at.Node == on && v.State == VersionReplaced && v.Actor == "" && !deleted
 	})
 }
 
-// keepReported keeps the reported copies of the chain's previous content, which a recovery has just
+// keepReplacedCopies keeps the reported copies of the chain's previous content, which a recovery has just
 // replaced. The state may have known none of these copies.
-func (t *tx) keepReported(p *chainPast, old *placement.Chain, on placement.NodeID, items []placement.ReportItem) {
+func (t *tx) keepReplacedCopies(
+	p *versionHistory, old *placement.Chain, on placement.NodeID, items []placement.ReportItem,
+) {
 	for _, x := range items {
 		if t.level >= placement.KeptDataLevel && x.SHA256 != "" && x.SHA256 == old.SHA256() && !x.Foreign {
-			t.keepUnknown(p, x.SHA256, x.SizeBytes, VersionCopy{on, x.Epoch, orderOf(&x)})
+			t.keepCopyAsVersion(p, x.SHA256, x.SizeBytes, VersionCopy{on, x.Epoch, orderOf(&x)})
 		}
 	}
 }
 
-// isOtherKind reports whether the chain is a database, while the copy comes from an ordinary chain with the
+// clashesWithDatabase reports whether the chain is a database, while the copy comes from an ordinary chain with the
 // same id. Neither replaces the other.
-func (s UnlistedCopy) isOtherKind(v *placement.View, c *placement.Chain) bool {
+func (s UnlistedCopy) clashesWithDatabase(v *placement.View, c *placement.Chain) bool {
 	return v.FeatureLevel >= placement.KeptDataLevel && c.Spec.Acks != nil && !v.Node(s.Node).HasAdapter()
 }
 
-// mayShareID reports whether the chain is a database, and nodes may have orphans of an ordinary chain with
+// mayShareIDWithOrphans reports whether the chain is a database, and nodes may have orphans of an ordinary chain with
 // the same id. A tombstone for the database would delete those orphans.
-func (t *tx) mayShareID(c *placement.Chain) bool {
+func (t *tx) mayShareIDWithOrphans(c *placement.Chain) bool {
 	if t.level < placement.KeptDataLevel || c.Spec.Acks == nil {
 		return false
 	}
 	v := t.liveView()
-	orphan := func(s UnlistedCopy) bool { return !s.Foreign && s.isOtherKind(&v, c) }
-	return slices.ContainsFunc(t.unlisted.usable(c.ID, t.tombstones), orphan) ||
-		slices.ContainsFunc(t.nodes.Values(), t.past.awaits)
+	orphan := func(s UnlistedCopy) bool { return !s.Foreign && s.clashesWithDatabase(&v, c) }
+	return slices.ContainsFunc(t.unlisted.usableCopies(c.ID, t.tombstones), orphan) ||
+		slices.ContainsFunc(t.nodes.Values(), t.versions.awaitsInventory)
 }

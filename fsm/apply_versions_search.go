@@ -7,12 +7,13 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// When an operator gives up the last copy of a chain's current content, all nodes list their
-// copies, and the chain goes back to the newest version among them (docs/internals/rules.md#s30).
+// When an operator removes the node with the last copy of a chain's content, a version search begins
+// (docs/internals/rules.md#s30). The built-in stores send their inventories, and the chain goes back to the
+// newest version found in them.
 
-// beginSearch starts the search for a surviving version of a chain. It returns false if the chain has no
+// beginVersionSearch starts the search for a surviving version of a chain. It returns false if the chain has no
 // content hash, or if no other node keeps versions.
-func (t *tx) beginSearch(c *placement.Chain, removed placement.NodeID) bool {
+func (t *tx) beginVersionSearch(c *placement.Chain, removed placement.NodeID) bool {
 	possible := false
 	t.nodes.Scan(func(id placement.NodeID, _ *placement.Node) bool {
 		possible = id != removed && t.keepsVersions(id)
@@ -21,26 +22,27 @@ func (t *tx) beginSearch(c *placement.Chain, removed placement.NodeID) bool {
 	if !possible || c.SHA256() == "" {
 		return false
 	}
-	if p := t.past.edit(c.ID); p.searchSince == 0 {
+	if p := t.versions.cloneOf(c.ID); p.searchSince == 0 {
 		p.searchSince = t.rev + 1
-		t.putPast(p)
-		t.past.Survey = p.searchSince
+		t.putVersionHistory(p)
+		t.versions.Survey = p.searchSince
 	}
 	return true
 }
 
-// finishSearches ends the searches that have nothing left to wait for.
-func (t *tx) finishSearches() {
-	if t.past.undecided.Len() == 0 || !mayEndSearch(t.op.Body) {
+// finishVersionSearches ends each search for a surviving version that has received all the inventories it
+// needs.
+func (t *tx) finishVersionSearches() {
+	if t.versions.awaitingDecision.Len() == 0 || !mayEndSearch(t.op.Body) {
 		return
 	}
 	v := t.liveView()
-	if len(awaitedByAll(&v, t.past.Survey)) > 0 {
+	if len(nodesBlockingAllSearches(&v, t.versions.Survey)) > 0 {
 		return
 	}
-	for _, id := range mapOf(t.past.undecided).Keys() {
-		if c := t.chain(id); c != nil && t.past.of(id).searchSince != 0 {
-			t.finishSearch(t.past.edit(id), c)
+	for _, id := range mapOf(t.versions.awaitingDecision).Keys() {
+		if c := t.chain(id); c != nil && t.versions.of(id).searchSince != 0 {
+			t.tryFinishVersionSearch(t.versions.cloneOf(id), c)
 		}
 	}
 }
@@ -55,9 +57,10 @@ func mayEndSearch(op Body) bool {
 	return false
 }
 
-// awaitedByAll returns the nodes that every search waits for: those of the restore guard, and those
-// that may be running and have not listed their copies yet.
-func awaitedByAll(v *placement.View, since placement.Revision) []placement.NodeID {
+// nodesBlockingAllSearches returns the nodes whose inventories every version search needs. These are the
+// nodes that the restore guard waits for, and the built-in stores that may be running but have sent no
+// inventory since the given revision.
+func nodesBlockingAllSearches(v *placement.View, since placement.Revision) []placement.NodeID {
 	var nodes []placement.NodeID
 	v.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
 		if contains(v.RestoreGuard, id) || n.EmptyReady() && mayBeRunning(n.State) && n.Surveyed < since {
@@ -68,15 +71,18 @@ func awaitedByAll(v *placement.View, since placement.Revision) []placement.NodeI
 	return nodes
 }
 
-// awaitedFor returns the unreachable nodes that a search waits for, because they had some version of c.
-func awaitedFor(v *placement.View, p *chainPast, c *placement.Chain, unlisted unlistedCopies) []placement.NodeID {
+// nodesBlockingSearch returns the nodes that had some version of the chain, and have sent no inventory
+// since its version search began. The search waits for them even if they are unreachable.
+func nodesBlockingSearch(
+	v *placement.View, p *versionHistory, c *placement.Chain, unlisted unlistedCopies,
+) []placement.NodeID {
 	var nodes []placement.NodeID
 	for _, h := range c.Holders {
 		if h.Phase != placement.Pulling || h.SHA256 != "" {
 			nodes = append(nodes, h.Node)
 		}
 	}
-	for _, x := range unlisted.of(c.ID) {
+	for _, x := range unlisted.ofChain(c.ID) {
 		if x.SHA256 != "" && !x.Foreign {
 			nodes = append(nodes, x.Node)
 		}
@@ -93,61 +99,65 @@ func awaitedFor(v *placement.View, p *chainPast, c *placement.Chain, unlisted un
 	})
 }
 
-// Search reports whether a chain has lost its current content and has taken no other version yet.
-// It then waits for the inventories of the returned nodes or, if there are none, for an operator to
-// choose among [View.Versions].
+// Search reports whether a chain has lost its content, and is searching for an older version. It also
+// returns the nodes whose inventories the search still needs. If there are none, an operator must choose
+// among [View.Versions].
 func (v *View) Search(id placement.ChainID) (awaited []placement.NodeID, searching bool) {
-	p, c := v.past.of(id), v.Chain(id)
+	p, c := v.versions.of(id), v.Chain(id)
 	if p.searchSince == 0 || c == nil {
 		return nil, false
 	}
-	awaited = append(awaitedByAll(&v.View, v.past.Survey), awaitedFor(&v.View, &p, c, v.unlisted)...)
+	awaited = append(nodesBlockingAllSearches(&v.View, v.versions.Survey),
+		nodesBlockingSearch(&v.View, &p, c, v.unlisted)...)
 	slices.Sort(awaited)
 	return slices.Compact(awaited), true
 }
 
-func (t *tx) finishSearch(p *chainPast, c *placement.Chain) {
+func (t *tx) tryFinishVersionSearch(p *versionHistory, c *placement.Chain) {
 	v := t.liveView()
 	inState := func(states ...VersionState) []Version {
-		other := func(x Version) bool { return x.Data != "" || x.isAwaited() || !slices.Contains(states, x.State) }
+		other := func(x Version) bool { return x.Data != "" || x.awaitsCopyReport() || !slices.Contains(states, x.State) }
 		return slices.DeleteFunc(slices.Clone(p.versions), other)
 	}
-	found, current := inState(VersionFound, VersionReplaced), p.index(c.SHA256())
+	found, current := inState(VersionFound, VersionReplaced), p.indexOfHash(c.SHA256())
 	switch best := newestVersion(found); {
-	case v.LiveCount(c) > 0 || current >= 0 && len(p.versions[current].Copies) > 0: // it was not the last copy after all
-		t.endSearch(p, VersionCopy{Order: orderOfVersion(c.Content.Version), Epoch: placement.Epoch(c.Content.Version)})
+	case v.LiveCount(c) > 0 || current >= 0 && len(p.versions[current].Copies) > 0:
+		// The current content has survived after all.
+		t.endVersionSearch(p,
+			VersionCopy{Order: orderOfVersion(c.Content.Version), Epoch: placement.Epoch(c.Content.Version)})
 		if v.LiveCount(c) == 0 {
 			next := c.Clone()
-			t.switchTo(p, next, p.versions[current])
+			t.switchToVersion(p, next, p.versions[current])
 			t.putChain(next)
 		} else if current >= 0 && p.versions[current].State != VersionDeleted {
-			p.take(current)
+			p.removeAt(current)
 		}
-	case len(awaitedFor(&v, p, c, t.unlisted)) > 0:
+	case len(nodesBlockingSearch(&v, p, c, t.unlisted)) > 0:
 		return
 	case best >= 0:
-		t.endSearch(p, found[best].latest())
-		t.recoverTo(p, c, found[best], "go-back", "the last copy of its content was removed, so it went back to the newest version that is left")
+		t.endVersionSearch(p, found[best].newestCopy())
+		t.recoverToVersion(p, c, found[best], "go-back",
+			"the last copy of its content was removed, so it went back to the newest version that is left")
 	case len(inState(VersionFound, VersionReplaced, VersionUncommitted)) > 0:
 		return // an operator must choose
 	default:
-		t.endSearch(p, VersionCopy{})
-		t.beginEmpty(p, c)
+		t.endVersionSearch(p, VersionCopy{})
+		t.restartChainEmpty(p, c)
 	}
-	t.putPast(p)
+	t.putVersionHistory(p)
 }
 
-// endSearch ends a chain's search. from is a copy of the version that the chain continues with, or zero if
-// there is none.
-func (t *tx) endSearch(p *chainPast, from VersionCopy) {
+// endVersionSearch ends a chain's search for a surviving version. The caller passes a copy of the chosen
+// version, or the zero value if none was chosen.
+func (t *tx) endVersionSearch(p *versionHistory, from VersionCopy) {
 	t.startExpiries(p)
-	p.addGap(gapAfter(from, p.searchSince))
+	p.addLostRange(rangeAfterCopy(from, p.searchSince))
 	p.searchSince = 0
 }
 
 // startExpiries gives all of a chain's versions an expiry, once it is decided which content the chain
 // continues with.
-func (t *tx) startExpiries(p *chainPast) {
+func (t *tx) startExpiries(p *versionHistory) {
 	for i := range p.versions {
 		t.startExpiry(&p.versions[i])
 	}
@@ -162,30 +172,31 @@ func (t *tx) startExpiry(v *Version) {
 	}
 }
 
-// recoverTo makes v the content of a chain without an operator's order, and says so in the audit.
-func (t *tx) recoverTo(p *chainPast, old *placement.Chain, v Version, act, why string) {
+// recoverToVersion makes a version the chain's content during an automatic recovery, and records the change
+// in the audit log.
+func (t *tx) recoverToVersion(p *versionHistory, old *placement.Chain, v Version, act, why string) {
 	c := old.Clone()
-	t.switchTo(p, c, v)
-	p.autoChosen = c.Content.Version
+	t.switchToVersion(p, c, v)
+	p.autoChosenVersion = c.Content.Version
 	t.putChain(c)
 	t.recordRecovery(act, why, old, c)
 }
 
-// beginEmpty restarts a chain as empty, because no disk has any version of it.
-func (t *tx) beginEmpty(p *chainPast, old *placement.Chain) {
+// restartChainEmpty restarts a chain as empty, because no disk has any version of it.
+func (t *tx) restartChainEmpty(p *versionHistory, old *placement.Chain) {
 	c := old.Clone()
 	t.forgetContent(c)
 	t.fenceOwner(p)
-	p.autoChosen = t.rev
+	p.autoChosenVersion = t.rev
 	t.putChain(c)
 	t.recordRecovery("begin-empty", "the last copy of its content was removed, and no other node has a version", old, c)
 }
 
-// recordRecovery adds an act of the cluster itself to the audit.
+// recordRecovery adds an automatic change of a chain's content to the audit log.
 func (t *tx) recordRecovery(act, why string, old, c *placement.Chain) {
-	var d difference
+	var d fieldDiff
 	d.addContents(old, c)
-	t.noteAct(Act{
+	t.emitAuditRecord(Act{
 		Revision: t.nextRevision(), Actor: "recovery", Reason: why, Act: act, Target: string(c.ID),
 		Before: d.before.String(), After: d.after.String(), At: t.now, Wall: t.batch.Wall,
 	})
@@ -193,7 +204,7 @@ func (t *tx) recordRecovery(act, why string, old, c *placement.Chain) {
 
 // addContents adds a chain's content hash and size, before and after a change. A prefix of the hash is
 // enough to name a version.
-func (d *difference) addContents(before, after *placement.Chain) {
+func (d *fieldDiff) addContents(before, after *placement.Chain) {
 	add := func(f *jsonObject, c *placement.Chain) {
 		if c.Content == nil {
 			f.add("content", "null")

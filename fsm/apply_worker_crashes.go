@@ -21,7 +21,7 @@ func (*RecordCrash) kind() opKind { return opRecordCrash }
 const KindQuarantine placement.Kind = "quarantine"
 
 func (t *tx) recordCrash(b *RecordCrash) Result {
-	w, refusal := t.editWorker(b.Session)
+	w, refusal := t.cloneWorker(b.Session)
 	if w == nil {
 		return refusal
 	}
@@ -35,7 +35,7 @@ func (t *tx) recordCrash(b *RecordCrash) Result {
 	}
 	explained := 0
 	if b.Alone && !b.Mass && !p.Policy().NoQuarantine {
-		crashes.Blamed, explained = t.blameChains(&p, w)
+		crashes.Blamed, explained = t.blameChainsForCrash(&p, w)
 	}
 	crashes.Count++
 	crashes.Last = w.ID
@@ -52,10 +52,10 @@ func (t *tx) recordCrash(b *RecordCrash) Result {
 	return Result{}
 }
 
-// blameChains looks for chains that crash their owners. It raises the suspicion of each chain that the
-// crashed worker owns, and quarantines the chains whose owners have crashed too often for chance. It
+// blameChainsForCrash looks for chains that crash their owners. It counts the crash against each chain that
+// the worker owns, and quarantines the chains whose owners have crashed too often for coincidence. It
 // returns all blamed chains of the pool, and how many of the latest crashes they explain.
-func (t *tx) blameChains(p *placement.Pool, w *placement.Worker) (blamed []placement.ChainID, explained int) {
+func (t *tx) blameChainsForCrash(p *placement.Pool, w *placement.Worker) (blamed []placement.ChainID, explained int) {
 	v := t.liveView()
 	for _, c := range v.Blamed(p) {
 		blamed = append(blamed, c.ID)
@@ -103,8 +103,8 @@ func (t *tx) quarantine(old *placement.Chain, o *placement.Owner, earlier int, w
 		c.Quarantine.Since = old.Quarantine.Since
 	}
 	cleared := *o
-	cleared.Suspicion = nil // a chain that an operator releases starts without suspicion
+	cleared.Suspicion = nil // count crashes from zero after the quarantine
 	t.owners.set(c.ID, &cleared)
-	t.recordOwner(KindQuarantine, c.ID, o.Node, "", placement.Reason{Name: placement.ReasonCrashes, Detail: why})
+	t.recordOwnerChange(KindQuarantine, c.ID, o.Node, "", placement.Reason{Name: placement.ReasonCrashes, Detail: why})
 	t.putChain(c)
 }

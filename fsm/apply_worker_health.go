@@ -58,8 +58,8 @@ func (*RegrantChains) kind() opKind        { return opRegrantChains }
 // condition has ended.
 const KindWorkerCondition placement.Kind = "worker-condition"
 
-// editWorker returns a writable copy of a session, or else nil and the refusal.
-func (t *tx) editWorker(session placement.Incarnation) (*placement.Worker, Result) {
+// cloneWorker returns a writable copy of a session, or else nil and the refusal.
+func (t *tx) cloneWorker(session placement.Incarnation) (*placement.Worker, Result) {
 	switch w := t.worker(session); {
 	case t.level < placement.PoolSettingsLevel:
 		return nil, t.needsUpgrade("worker")
@@ -78,7 +78,7 @@ func (t *tx) putWorker(w *placement.Worker) {
 }
 
 func (t *tx) resizeWorker(b *ResizeWorker) Result {
-	w, refusal := t.editWorker(b.Session)
+	w, refusal := t.cloneWorker(b.Session)
 	if w == nil || (w.Weight == b.Weight && w.ChainsMax == b.ChainsMax) {
 		return refusal
 	}
@@ -92,7 +92,7 @@ func (t *tx) resizeWorker(b *ResizeWorker) Result {
 }
 
 func (t *tx) setWorkerCondition(b *SetWorkerCondition) Result {
-	w, refusal := t.editWorker(b.Session)
+	w, refusal := t.cloneWorker(b.Session)
 	if w == nil {
 		return refusal
 	}
@@ -100,8 +100,8 @@ func (t *tx) setWorkerCondition(b *SetWorkerCondition) Result {
 	if old == nil && b.Why == "" {
 		return Result{}
 	}
-	others := func(c placement.Condition) bool { return c.Kind == b.Kind }
-	w.Conditions = slices.DeleteFunc(slices.Clone(w.Conditions), others)
+	sameKind := func(c placement.Condition) bool { return c.Kind == b.Kind }
+	w.Conditions = slices.DeleteFunc(slices.Clone(w.Conditions), sameKind)
 	if b.Why != "" {
 		w.Conditions = append(w.Conditions, placement.Condition{Kind: b.Kind, Why: b.Why, Since: t.now})
 	}
@@ -112,7 +112,7 @@ func (t *tx) setWorkerCondition(b *SetWorkerCondition) Result {
 	t.putWorker(w)
 	if t.entry != nil && (old == nil || b.Why == "") {
 		why := placement.Reason{Name: placement.ReasonName(b.Kind), Detail: b.Why}
-		t.entry.record(t.rev, KindWorkerCondition, w.Node(), why)
+		t.entry.addRecord(t.rev, KindWorkerCondition, w.Node(), why)
 	}
 	return Result{}
 }
@@ -176,18 +176,18 @@ func (t *tx) setWorkerHold(old *placement.Worker, hold placement.Eligibility) {
 }
 
 func (t *tx) evictWorker(b *EvictWorker) Result {
-	w, refusal := t.editWorker(b.Session)
+	w, refusal := t.cloneWorker(b.Session)
 	switch {
 	case w == nil:
 		return refusal
 	case w.Pool != b.Pool:
 		return unknownSession(b.Session)
 	}
-	t.beginStop(w)
+	t.beginWorkerStop(w)
 	for _, o := range t.owners.ownedBy(w.Node(), w.ID) {
 		t.revoke(o, placement.Reason{Name: placement.ReasonEvicted, Detail: t.op.Reason})
 	}
-	t.flushWorkers() // advances the revision for the audit log, even if the worker owned nothing
+	t.flushWorkerChanges() // advances the revision for the audit log, even for an idle worker
 	return Result{}
 }
 
@@ -205,11 +205,11 @@ func (t *tx) forgetWorkersFailures(c *placement.Chain) bool {
 }
 
 func (t *tx) regrantChains(b *RegrantChains) Result {
-	w, refusal := t.editWorker(b.Session)
+	w, refusal := t.cloneWorker(b.Session)
 	if w == nil {
 		return refusal
 	}
-	return eachItem("chains", b.Items, func(x Ownership) placement.Code {
+	return applyEachItem("chains", b.Items, func(x Ownership) placement.Code {
 		o := t.workerOwner(x)
 		if o == nil || o.Incarnation != w.ID {
 			return placement.StaleToken

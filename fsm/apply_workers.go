@@ -40,7 +40,7 @@ func (t *tx) joinPool(b *JoinPool) Result {
 	if err := w.Check(); err != nil {
 		return refuse(placement.Invalid, "%v", err)
 	}
-	if size, ok := t.mayJoin(w); !ok {
+	if size, ok := t.hasRoomForWorker(w); !ok {
 		return Result{Code: placement.QuotaExceeded, Detail: size.refusal("another worker")}
 	}
 	w.Revision = t.nextRevision()
@@ -60,7 +60,7 @@ func (e *Entry) noteWorker(w *placement.Worker, why placement.ReasonName, at pla
 	if w.Address != "" {
 		detail = cmp.Or(detail, "a worker") + " at " + w.Address
 	}
-	e.record(at, KindWorker, w.Node(), placement.Reason{Name: why, Detail: detail})
+	e.addRecord(at, KindWorker, w.Node(), placement.Reason{Name: why, Detail: detail})
 	e.Records[len(e.Records)-1].Decision.Source = placement.NodeID(w.Name)
 }
 
@@ -69,20 +69,20 @@ func (t *tx) stopWorker(b *StopWorker) Result {
 	if w == nil {
 		return unknownSession(b.Session)
 	}
-	t.beginStop(w)
+	t.beginWorkerStop(w)
 	return Result{}
 }
 
-// beginStop asks a worker to give back all its chains. If it owns none, its session ends with the current
+// beginWorkerStop asks a worker to give back all its chains. If it owns none, its session ends with the current
 // operation.
-func (t *tx) beginStop(old *placement.Worker) {
+func (t *tx) beginWorkerStop(old *placement.Worker) {
 	if old.Stopping {
 		return
 	}
 	w := *old
 	w.Stopping = true
 	t.pools.workers.Set(w.ID, &w)
-	t.touched = append(t.touched, workerChange{w.ID, true})
+	t.changedWorkers = append(t.changedWorkers, workerChange{w.ID, true})
 	for _, o := range t.owners.ownedBy(w.Node(), w.ID) {
 		if o.Yielding == "" {
 			t.askToYield(o, "", placement.YieldLeaving)
@@ -99,9 +99,9 @@ func (t *tx) endSession(w *placement.Worker, why placement.ReasonName) {
 	t.noteChange(Change{Revision: t.nextRevision(), Kind: ChangeWorker, ID: string(node), Deleted: true, Pool: w.Pool})
 	t.entry.noteWorker(w, why, t.rev)
 	if t.pools.membersOf(w.Pool).workers.Len() == 0 {
-		t.setStarting(w.Pool, true)
+		t.setPoolStarting(w.Pool, true)
 	}
-	t.finishDeletion(w.Pool)
+	t.finishPoolDeletion(w.Pool)
 }
 
 // workerChange says that the current operation has changed what a worker owns.
@@ -110,17 +110,17 @@ type workerChange struct {
 	listChanged bool // the worker's list of chains, which omits revoked ones, has changed
 }
 
-// touchWorker notes a change of an ownership, if it is that of a worker.
-func (t *tx) touchWorker(o *placement.Owner) {
+// markWorkerChanged notes a change of an ownership, if it is that of a worker.
+func (t *tx) markWorkerChanged(o *placement.Owner) {
 	if o.Pool != "" {
-		t.touched = append(t.touched, workerChange{o.Incarnation, !o.Revoked})
+		t.changedWorkers = append(t.changedWorkers, workerChange{o.Incarnation, !o.Revoked})
 	}
 }
 
-// flushWorkers runs at the end of an operation. Each worker whose list of chains has changed gets one new
+// flushWorkerChanges runs at the end of an operation. Each worker whose list of chains has changed gets one new
 // revision. The session of a stopping worker ends if the worker owns nothing.
-func (t *tx) flushWorkers() {
-	list := t.touched
+func (t *tx) flushWorkerChanges() {
+	list := t.changedWorkers
 	slices.SortStableFunc(list, func(a, b workerChange) int { return cmp.Compare(a.session, b.session) })
 	listed := false
 	for i, x := range list {
@@ -129,12 +129,12 @@ func (t *tx) flushWorkers() {
 			listed = false
 		}
 	}
-	t.touched = list[:0]
+	t.changedWorkers = list[:0]
 }
 
-func (t *tx) flushWorker(old *placement.Worker, listed bool) {
+func (t *tx) flushWorker(old *placement.Worker, listChanged bool) {
 	if old == nil {
-		return // its lease has expired
+		return // the worker's session has ended already
 	}
 	lease, owns := t.owners.leases.Get(old.ID)
 	switch {
@@ -142,7 +142,7 @@ func (t *tx) flushWorker(old *placement.Worker, listed bool) {
 		t.endSession(old, placement.ReasonPoolDeleted)
 	case old.Stopping && !owns:
 		t.endSession(old, placement.ReasonStopped)
-	case listed:
+	case listChanged:
 		w := *old
 		w.Revision = t.nextRevision()
 		t.pools.workers.Set(w.ID, &w)
@@ -155,7 +155,7 @@ func (t *tx) flushWorker(old *placement.Worker, listed bool) {
 
 func (t *tx) grantChains(b *GrantChains) Result {
 	v, why := t.liveView(), placement.Reason{Name: placement.ReasonChosen, Detail: t.op.Reason}
-	return eachItem("chains", b.Items, func(x Grant) placement.Code {
+	return applyEachItem("chains", b.Items, func(x Grant) placement.Code {
 		c, o, w := t.chain(x.Chain), t.owners.of(x.Chain), t.worker(x.To)
 		switch {
 		case c == nil:
@@ -186,28 +186,29 @@ func (t *tx) setWorkerOwner(id placement.ChainID, w *placement.Worker, why place
 		o.Suspicion = vacant.Suspicion
 	}
 	t.owners.set(id, o)
-	t.setStarting(w.Pool, false)
-	t.touchWorker(o)
-	t.recordOwner(placement.KindGrant, id, "", o.Node, why)
+	t.setPoolStarting(w.Pool, false)
+	t.markWorkerChanged(o)
+	t.recordOwnerChange(placement.KindGrant, id, "", o.Node, why)
 }
 
-// releaseChains accepts only the session's own chains, because anyone can look up a token
-// (docs/internals/rules.md#w8).
+// releaseChains takes chains back from a worker (docs/internals/rules.md#w8). It checks the session as well
+// as the fencing token, because anyone can look up a token.
 func (t *tx) releaseChains(b *ReleaseChains) Result {
 	if t.worker(b.Session) == nil {
 		return unknownSession(b.Session)
 	}
 	v := t.liveView()
-	return eachItem("released", b.Items, func(x WorkerRelease) placement.Code {
+	return applyEachItem("released", b.Items, func(x WorkerRelease) placement.Code {
 		o := t.workerOwner(Ownership{x.Chain, x.Token})
 		if o == nil || o.Incarnation != b.Session {
 			return placement.StaleToken
 		}
 		c := t.chain(x.Chain)
-		// After a deletion, a chain with this id is a new one, which somebody has just asked for.
+		// Delete an idle on-demand chain. If the worker's chain was deleted already, c is a new chain with the
+		// same id, and must stay.
 		if x.Idle && c != nil && c.Key != "" && o.Yielding != placement.YieldDeleted {
-			t.recordOwner(placement.KindRelease, c.ID, o.Node, "", placement.Reason{Name: placement.ReasonIdle})
-			t.touchWorker(o)
+			t.recordOwnerChange(placement.KindRelease, c.ID, o.Node, "", placement.Reason{Name: placement.ReasonIdle})
+			t.markWorkerChanged(o)
 			t.owners.set(c.ID, nil)
 			t.state.removeChain(c)
 			return placement.Accepted
@@ -234,7 +235,7 @@ func (t *tx) workerOwner(x Ownership) *placement.Owner {
 // revokeChains withdraws chains from workers that have not given them back in time
 // (docs/internals/rules.md#w3). freeChains follows one lease duration later.
 func (t *tx) revokeChains(b *RevokeChains) Result {
-	return eachItem("chains", b.Items, func(x Ownership) placement.Code {
+	return applyEachItem("chains", b.Items, func(x Ownership) placement.Code {
 		switch o := t.workerOwner(x); {
 		case o == nil:
 			return placement.StaleToken
@@ -253,17 +254,17 @@ func (t *tx) revoke(o *placement.Owner, why placement.Reason) {
 	if o.Revoked {
 		return
 	}
-	t.touchWorker(o)
+	t.markWorkerChanged(o)
 	next := *o
 	next.Revoked = true
-	t.recordOwner(placement.KindHandOver, o.Chain, o.Node, o.To, why)
+	t.recordOwnerChange(placement.KindHandOver, o.Chain, o.Node, o.To, why)
 	t.putOwner(&next)
 }
 
 // freeChains makes revoked chains vacant. Each chain then prefers other workers, as if its owner had given
 // it up.
 func (t *tx) freeChains(b *FreeChains) Result {
-	return eachItem("chains", b.Items, func(x Ownership) placement.Code {
+	return applyEachItem("chains", b.Items, func(x Ownership) placement.Code {
 		switch o := t.workerOwner(x); {
 		case o == nil:
 			return placement.StaleToken
@@ -303,8 +304,8 @@ func (t *tx) handOverInPool(c *placement.Chain, to placement.NodeID, cause place
 	return placement.Verdict{}
 }
 
-// hasOtherWorker reports whether the pool of o has another worker that may own its chain. It begins
-// with the newest, because a rollout stops the oldest.
+// hasOtherWorker reports whether another worker in the owner's pool may own the chain. It tries the newest
+// workers first, because a rollout stops the oldest.
 func (t *tx) hasOtherWorker(o *placement.Owner) (found bool) {
 	mapOf(t.pools.membersOf(o.Pool).workers).Reverse(func(id placement.Incarnation, _ struct{}) bool {
 		w := t.worker(id)

@@ -10,16 +10,15 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// ActsMax and ActBytesMax limit the acts that the replicated state keeps: each snapshot has
-// them.
+// Limits of the audit log.
 const (
 	// ActsMax and ActBytesMax limit the audit log in the replicated state, because every snapshot includes it.
 	ActsMax     = 10_000
 	ActBytesMax = 16 << 20
 )
 
-// actChainsMax is how many chains the audit record of a bulk operation describes.
-const actChainsMax = 10
+// auditChainsMax is how many chains the audit record of a bulk operation describes.
+const auditChainsMax = 10
 
 // Act is a record of the audit log: who changed what, and why.
 //
@@ -38,10 +37,10 @@ type Act struct {
 	Wall     time.Time // for display only
 }
 
-// Acts calls visit for each act before that revision (0 = all), newest first, until visit
-// returns false. Clusters below feature level 3 keep none.
+// Acts calls visit for each audit record below the given revision (0 = no limit), newest first, until visit
+// returns false. Clusters below feature level 3 have no audit log.
 func (v *View) Acts(before placement.Revision, visit func(*Act) bool) {
-	v.acts.descend(before, visit)
+	v.auditLog.descend(before, visit)
 }
 
 // auditSubject holds the objects that an operation may change, as they were before the operation.
@@ -74,8 +73,8 @@ func stringField(body reflect.Value, field string) string {
 	return ""
 }
 
-// captureSubject returns the node, pool and chains that the current operation names.
-func (t *tx) captureSubject() auditSubject {
+// captureAuditSubject returns the node, pool and chains that the current operation names.
+func (t *tx) captureAuditSubject() auditSubject {
 	body := reflect.ValueOf(t.op.Body).Elem()
 	s := auditSubject{revision: t.rev, cluster: t.liveView(), node: t.node(placement.NodeID(stringField(body, "Node")))}
 	s.pool = t.pool(placement.PoolID(stringField(body, "Pool")))
@@ -93,15 +92,15 @@ func (t *tx) captureSubject() auditSubject {
 	return s
 }
 
-// recordAct adds the current operation to the audit log if it has changed something.
-func (t *tx) recordAct(old *auditSubject) {
+// auditOperation adds the current operation to the audit log if it has changed something.
+func (t *tx) auditOperation(old *auditSubject) {
 	if t.rev == old.revision {
 		return
 	}
 	a := Act{Revision: t.rev, Actor: t.op.Actor, Reason: t.op.Reason, At: t.now, Wall: t.batch.Wall}
 	body := reflect.ValueOf(t.op.Body).Elem()
 	a.Act = strings.ReplaceAll(fieldName(body.Type().Name()), "_", "-")
-	if t.asksForTransfer() {
+	if t.isLeaderTransferRequest() {
 		a.Act = "transfer-leadership"
 	}
 	if _, many := t.op.Body.(*PutChains); many {
@@ -109,28 +108,29 @@ func (t *tx) recordAct(old *auditSubject) {
 			return
 		}
 	} else {
-		t.describe(&a, old, body)
+		t.describeChange(&a, old, body)
 	}
-	t.noteAct(a)
+	t.emitAuditRecord(a)
 }
 
-// noteAct adds an audit record to the state and to the current [Entry].
-func (t *tx) noteAct(a Act) {
+// emitAuditRecord adds an audit record to the state and to the current [Entry].
+func (t *tx) emitAuditRecord(a Act) {
 	if t.level >= feature.Audit {
-		t.addAct(a)
+		t.appendAuditRecord(a)
 	}
 	if t.entry != nil {
 		t.entry.Acts = append(t.entry.Acts, a)
 	}
 }
 
-// addAct adds an act, and removes the oldest ones while there are too many.
-func (s *state) addAct(a Act) {
-	s.acts.push(a.Revision, a)
-	s.actBytes += a.size()
-	for s.acts.len() > ActsMax || s.actBytes > ActBytesMax {
-		s.actBytes -= s.acts.at(0).value.size()
-		s.acts.pop()
+// appendAuditRecord adds a record to the state's audit log, and removes the oldest records while the log
+// exceeds its limits.
+func (s *state) appendAuditRecord(a Act) {
+	s.auditLog.push(a.Revision, a)
+	s.auditLogBytes += a.size()
+	for s.auditLog.len() > ActsMax || s.auditLogBytes > ActBytesMax {
+		s.auditLogBytes -= s.auditLog.at(0).value.size()
+		s.auditLog.pop()
 	}
 }
 
@@ -138,10 +138,10 @@ func (a *Act) size() int {
 	return len(a.Actor) + len(a.Reason) + len(a.Act) + len(a.Target) + len(a.Before) + len(a.After)
 }
 
-// describe says what an operation about one chain, one node or the cluster has changed. If
-// it has only asked for something, such as a move, After has the request.
-func (t *tx) describe(a *Act, old *auditSubject, body reflect.Value) {
-	var d difference
+// describeChange fills in an audit record with what the operation has changed. If the operation has only
+// requested something, such as a move, Act.After holds the request.
+func (t *tx) describeChange(a *Act, old *auditSubject, body reflect.Value) {
+	var d fieldDiff
 	switch h, handsOver := t.op.Body.(*HandOver); {
 	case handsOver:
 		a.Target = string(h.Chain)
@@ -191,10 +191,10 @@ func (t *tx) describeChains(a *Act, old *auditSubject) bool {
 		if c == nil || old.chains[i] != nil && old.chains[i].Generation == c.Generation {
 			continue
 		}
-		if changed++; changed > actChainsMax {
+		if changed++; changed > auditChainsMax {
 			continue
 		}
-		var d difference
+		var d fieldDiff
 		addDiff(&d, old.chains[i], c)
 		if old.chains[i] != nil {
 			before.add(string(id), d.before.String())

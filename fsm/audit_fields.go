@@ -13,8 +13,8 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// fieldBytesMax limits the text of one field of an act, because the history of acts is part
-// of the replicated state.
+// fieldBytesMax limits the text of one field in an audit record, because the audit log is part of the
+// replicated state.
 const fieldBytesMax = 1024
 
 // jsonObject is a JSON object under construction. The empty object is "{}".
@@ -34,14 +34,14 @@ func (f *jsonObject) add(name, value string) {
 
 func (f *jsonObject) String() string { return "{" + f.text.String() + "}" }
 
-// difference has the fields in which two objects differ, with the names that the API uses:
+// fieldDiff has the fields in which two objects differ, with the names that the API uses:
 // MinReady is min_ready. It compares any struct, so a new field of a chain, a node or the
 // cluster appears in the audit by itself.
-type difference struct{ before, after jsonObject }
+type fieldDiff struct{ before, after jsonObject }
 
 // compare adds the differences between two structs of the same type. A field that is empty
 // on both sides of a creation or removal is left out.
-func (d *difference) compare(before, after reflect.Value, created, removed bool) {
+func (d *fieldDiff) compare(before, after reflect.Value, created, removed bool) {
 	for i := range before.NumField() {
 		x, y := before.Field(i), after.Field(i)
 		if identical(x, y) {
@@ -89,7 +89,7 @@ func derefOrZero(v reflect.Value) reflect.Value {
 }
 
 // addDiff adds the differences between two objects, of which one may be nil.
-func addDiff[T any](d *difference, before, after *T) {
+func addDiff[T any](d *fieldDiff, before, after *T) {
 	if before == after {
 		return
 	}
@@ -189,7 +189,7 @@ func fieldValue(name string, v reflect.Value) string {
 		}
 		var all jsonObject
 		for i := range v.NumField() {
-			// Replicas with a newer build, which may know more fields, must get the same text.
+			// Skip zero fields, so that a newer build with additional fields produces the same text.
 			if field := v.Type().Field(i).Name; !v.Field(i).IsZero() {
 				all.add(fieldName(field), fieldValue(field, v.Field(i)))
 			}

@@ -160,7 +160,7 @@ func TestActsAreReplicated(t *testing.T) {
 func TestActBytesAreBounded(t *testing.T) {
 	s, back := stateOf(newRig(t).m), New()
 	for range ActBytesMax/10_000 + 100 {
-		s.addAct(Act{Revision: s.nextRevision(), After: strings.Repeat("x", 10_000)})
+		s.appendAuditRecord(Act{Revision: s.nextRevision(), After: strings.Repeat("x", 10_000)})
 	}
 	var data bytes.Buffer
 	if _, err := s.immutableView().WriteTo(&data); err != nil {
@@ -170,8 +170,8 @@ func TestActBytesAreBounded(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, s := range []*state{s, stateOf(back)} {
-		if n := s.acts.len(); n != ActBytesMax/10_000 || s.actBytes != n*10_000 {
-			t.Errorf("%d acts with %d bytes are kept", n, s.actBytes)
+		if n := s.auditLog.len(); n != ActBytesMax/10_000 || s.auditLogBytes != n*10_000 {
+			t.Errorf("%d acts with %d bytes are kept", n, s.auditLogBytes)
 		}
 	}
 }

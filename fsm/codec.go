@@ -45,7 +45,7 @@ func newCodec() codec {
 		IndefLength:       cbor.IndefLengthForbidden,
 		TagsMd:            cbor.TagsForbidden,
 		ExtraReturnErrors: cbor.ExtraDecErrorUnknownField,
-		// A string that is not UTF-8 must not stop every node forever.
+		// Accept invalid UTF-8. Otherwise one bad string in the log would stop every node forever.
 		UTF8:             cbor.UTF8DecodeInvalid,
 		MaxArrayElements: 1 << 20,
 		MaxMapPairs:      1 << 16,

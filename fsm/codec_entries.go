@@ -7,10 +7,9 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// entriesRecord is a block of a history on disk. Like a frame of a snapshot, it contains
-// each word once, and numbers that refer to them: an entry with a decision takes about 100
-// bytes. Words are stored as they are, so that a reader can search a block for an id before
-// it decodes the block.
+// entriesRecord is a block of the history on disk. It stores each string once, in Words, and refers to
+// strings by index, so an entry with a decision takes about 100 bytes. The strings are not compressed, so a
+// reader can search a block for an id without decoding it.
 type entriesRecord struct {
 	Words   []string      `cbor:"1,keyasint"`
 	Numbers []byte        `cbor:"2,keyasint"`
@@ -144,7 +143,7 @@ func (r *entryReader) readEntry() *Entry {
 		d.Reason = placement.Reason{Name: placement.ReasonName(r.word()), Detail: r.word()}
 		x.Verdict, x.Actor = placement.Code(r.word()), r.word()
 		if len(r.Sources) > 0 {
-			d.Source = placement.NodeID(word(&r.sources, r.Words))
+			d.Source = placement.NodeID(readWord(&r.sources, r.Words))
 		}
 		e.Records = append(e.Records, x)
 	}
@@ -175,11 +174,11 @@ func (r *entryReader) readEntry() *Entry {
 	return e
 }
 
-func (r *entryReader) word() string { return word(&r.frameReader, r.Words) }
+func (r *entryReader) word() string { return readWord(&r.frameReader, r.Words) }
 
 // readChain returns the next chain of the frames, or nil after an error.
 func (r *entryReader) readChain() *placement.Chain {
-	if r.chains == nil || r.chains.decoded == len(r.chains.IDs) {
+	if r.chains == nil || r.chains.chainsDecoded == len(r.chains.IDs) {
 		if len(r.Chains) == 0 {
 			r.failed = true
 			return nil

@@ -25,10 +25,10 @@ const (
 // else, including errors, is left to the general decoder. Both decode any accepted input to
 // the same batch.
 type fastDecoder struct {
-	data    []byte // remaining input
-	failed  bool
-	words   [64]string // cache of decoded strings: an entry repeats most of them
-	decides []Decide   // preallocated bodies
+	data         []byte // remaining input
+	failed       bool
+	stringCache  [64]string // cache of decoded strings: an entry repeats most of them
+	spareDecides []Decide   // preallocated bodies
 }
 
 // decodeFast decodes a batch. It returns false if the general decoder is needed.
@@ -56,7 +56,7 @@ func decodeFast(data []byte) (b Batch, ok bool) {
 	return b, !q.failed && left == 0 && len(q.data) == 0
 }
 
-// readOp decodes the first of the remaining operations; ops is their number.
+// readOp decodes the next operation. ops is the number of operations left, including this one.
 func (q *fastDecoder) readOp(op *Op, ops uint64) {
 	left := q.readHead(cborMap)
 	var kind uint64
@@ -71,11 +71,11 @@ func (q *fastDecoder) readOp(op *Op, ops uint64) {
 	case !q.acceptField(&left, 6) || left != 0 || kind > math.MaxUint8:
 		q.failed = true
 	case opKind(kind) == opDecide:
-		if len(q.decides) == 0 {
-			q.decides = make([]Decide, ops)
+		if len(q.spareDecides) == 0 {
+			q.spareDecides = make([]Decide, ops)
 		}
-		q.readDecide(&q.decides[0])
-		op.Body, q.decides = &q.decides[0], q.decides[1:]
+		q.readDecide(&q.spareDecides[0])
+		op.Body, q.spareDecides = &q.spareDecides[0], q.spareDecides[1:]
 	default:
 		if op.Body = newBody(opKind(kind)); op.Body == nil {
 			q.failed = true
@@ -136,7 +136,7 @@ func readString[T ~string](q *fastDecoder, left *uint64, field byte, to *T) {
 	if len(raw) == 0 {
 		return
 	}
-	known := &q.words[(len(raw)+int(raw[0])*5+int(raw[len(raw)-1])*11)%len(q.words)]
+	known := &q.stringCache[(len(raw)+int(raw[0])*5+int(raw[len(raw)-1])*11)%len(q.stringCache)]
 	if *known != string(raw) {
 		*known = string(raw)
 	}

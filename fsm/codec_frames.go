@@ -44,7 +44,7 @@ type rareFieldsRecord struct {
 const (
 	flagEverReady = 1 << iota
 	flagContent
-	flagAwaits // since feature level 2
+	flagAwaitsContent // since feature level 2
 )
 
 const (
@@ -60,7 +60,7 @@ type frame struct {
 	frameRecord
 	nodes, hashes map[string]uint64 // index + 1 in the tables; 0 means ""
 	specs         []hashedSpec
-	seen          map[*placement.Spec]uint64 // index of specs that chains share
+	specIndexes   map[*placement.Spec]uint64 // index of specs that chains share
 }
 
 type hashedSpec struct {
@@ -69,14 +69,14 @@ type hashedSpec struct {
 }
 
 func newFrame() *frame {
-	return &frame{nodes: map[string]uint64{}, hashes: map[string]uint64{}, seen: map[*placement.Spec]uint64{}}
+	return &frame{nodes: map[string]uint64{}, hashes: map[string]uint64{}, specIndexes: map[*placement.Spec]uint64{}}
 }
 
 // clear empties the frame but keeps its memory.
 func (f *frame) clear() {
 	clear(f.nodes)
 	clear(f.hashes)
-	clear(f.seen)
+	clear(f.specIndexes)
 	f.specs = f.specs[:0]
 	f.frameRecord = frameRecord{f.IDs[:0], f.Nodes[:0], f.Hashes[:0], f.Specs[:0], f.Numbers[:0], f.Rest[:0]}
 }
@@ -93,7 +93,7 @@ func (f *frame) add(c *placement.Chain) {
 		marks |= flagContent
 	}
 	if c.AwaitsContent {
-		marks |= flagAwaits
+		marks |= flagAwaitsContent
 	}
 	if len(c.Moves)+len(c.Backoffs)+len(c.ReturnBans) > 0 || c.Quarantine != nil || c.PinnedUntil != placement.Never || c.Key != "" {
 		f.Rest = append(f.Rest, rareFieldsRecord{
@@ -160,7 +160,7 @@ func tableIndex[T ~string](word T, places map[string]uint64, table *[]T) uint64 
 
 // specIndex returns the index of an equal spec in the frame, and adds the spec if the frame has no equal one.
 func (f *frame) specIndex(s *placement.Spec) uint64 {
-	at, ok := f.seen[s]
+	at, ok := f.specIndexes[s]
 	if !ok {
 		hash := specHash(s)
 		i := slices.IndexFunc(f.specs, func(other hashedSpec) bool { return other.hash == hash && other.Equal(s) })
@@ -170,7 +170,7 @@ func (f *frame) specIndex(s *placement.Spec) uint64 {
 			f.Specs = append(f.Specs, specToRecord(*s))
 		}
 		at = uint64(i) //nolint:gosec // at most frameSpecs
-		f.seen[s] = at
+		f.specIndexes[s] = at
 	}
 	return at
 }
@@ -178,28 +178,31 @@ func (f *frame) specIndex(s *placement.Spec) uint64 {
 // frameReader decodes the chains of a frame in order.
 type frameReader struct {
 	frameRecord
-	specs   []*placement.Spec
-	decoded int // number of chains decoded
-	failed  bool
+	specs         []*placement.Spec
+	chainsDecoded int // number of chains decoded
+	failed        bool
 
 	lenient bool // ignore the flags of later builds
 }
 
 // next returns the next chain. It does not check the chain's id.
 func (f *frameReader) next() (*placement.Chain, error) {
-	c := &placement.Chain{ID: f.IDs[f.decoded]}
+	c := &placement.Chain{ID: f.IDs[f.chainsDecoded]}
 	c.Spec = readIndexed(f, f.specs)
 	c.Generation, c.Revision = placement.Generation(f.number()), placement.Revision(f.number())
 	c.LastDecision = placement.Revision(f.number())
 	c.LastRebalance, c.LastConstraint = placement.Time(f.number()), placement.Time(f.number()) //nolint:gosec // see signed
 	c.Failures = int32(f.number())                                                             //nolint:gosec // see signed
 	marks := f.number()
-	c.EverReady, c.AwaitsContent = marks&flagEverReady != 0, marks&flagAwaits != 0
+	c.EverReady, c.AwaitsContent = marks&flagEverReady != 0, marks&flagAwaitsContent != 0
 	if marks&flagContent != 0 {
-		c.Content = &placement.Content{Version: placement.Revision(f.number()), Size: int64(f.number()), SHA256: word(f, f.Hashes)} //nolint:gosec // see signed
+		c.Content = &placement.Content{
+			Version: placement.Revision(f.number()), Size: int64(f.number()), //nolint:gosec // see signed
+			SHA256: readWord(f, f.Hashes),
+		}
 	}
 	n := f.number()
-	if n > uint64(len(f.Numbers)) || (!f.lenient && marks > flagEverReady|flagContent|flagAwaits) {
+	if n > uint64(len(f.Numbers)) || (!f.lenient && marks > flagEverReady|flagContent|flagAwaitsContent) {
 		f.failed = true
 	}
 	if !f.failed && n > 0 {
@@ -213,13 +216,14 @@ func (f *frameReader) next() (*placement.Chain, error) {
 	if f.failed {
 		return nil, fmt.Errorf("%w: chain %.40q cannot be read", errSnapshot, c.ID)
 	}
-	f.decoded++
+	f.chainsDecoded++
 	return c, nil
 }
 
 func (f *frameReader) readHolder() placement.Holder {
 	h := placement.Holder{
-		Node: word(f, f.Nodes), Source: word(f, f.Nodes), SHA256: word(f, f.Hashes), Epoch: placement.Epoch(f.number()),
+		Node: readWord(f, f.Nodes), Source: readWord(f, f.Nodes), SHA256: readWord(f, f.Hashes),
+		Epoch: placement.Epoch(f.number()),
 		Since: placement.Time(f.number()), SizeBytes: int64(f.number()), //nolint:gosec // see signed
 	}
 	marks := f.number()
@@ -233,7 +237,7 @@ func (f *frameReader) readHolder() placement.Holder {
 
 // readRareFields decodes the fields that few chains have.
 func (f *frameReader) readRareFields(c *placement.Chain) {
-	if len(f.Rest) == 0 || f.Rest[0].Chain != f.decoded {
+	if len(f.Rest) == 0 || f.Rest[0].Chain != f.chainsDecoded {
 		return
 	}
 	r := f.Rest[0]
@@ -256,8 +260,8 @@ func (f *frameReader) number() uint64 {
 	return n
 }
 
-// word returns the table entry that the next number refers to.
-func word[T ~string](f *frameReader, table []T) T {
+// readWord returns the table entry that the next number refers to.
+func readWord[T ~string](f *frameReader, table []T) T {
 	n := f.number()
 	if n > uint64(len(table)) {
 		f.failed = true

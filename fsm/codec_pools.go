@@ -111,7 +111,7 @@ func (p *poolTable) header(held bool) poolsRecord {
 	if p == nil {
 		return poolsRecord{Held: held}
 	}
-	return poolsRecord{p.all.Len(), p.workers.Len(), p.former.Len(), held}
+	return poolsRecord{p.all.Len(), p.workers.Len(), p.formerChains.Len(), held}
 }
 
 // writePools writes the table, which may be nil.
@@ -120,7 +120,7 @@ func (w *recordWriter) writePools(t *poolTable) {
 		return
 	}
 	t.all.Scan(func(_ placement.PoolID, p *placement.Pool) bool {
-		return w.record(recPool, poolRecord{
+		return w.writeRecord(recPool, poolRecord{
 			p.ID, p.Slots, p.OnDemand, p.OnSilence, p.ChainsMax, p.Generation, p.Created, p.Deleted, p.Brake.Until, p.Brake.ChainsMax,
 			(*poolSettingsRecord)(p.Settings), p.Starting,
 			convert(p.Holds.List(), func(h placement.Hold) holdRecord { return holdRecord(h) }),
@@ -128,14 +128,14 @@ func (w *recordWriter) writePools(t *poolTable) {
 		})
 	})
 	t.workers.Scan(func(_ placement.Incarnation, x *placement.Worker) bool {
-		return w.record(recWorker, workerRecord{
+		return w.writeRecord(recWorker, workerRecord{
 			x.ID, x.Pool, x.Process, x.Name, x.Address, x.Zone, labelsToRecords(x.Labels), x.Since, x.Stopping, x.Revision,
 			x.Weight, x.ChainsMax, x.Eligibility,
 			convert(x.Conditions, func(c placement.Condition) conditionRecord { return conditionRecord(c) }),
 			reliefRecord(x.Relief), reliefRecord(x.Intake),
 		})
 	})
-	t.former.Scan(func(id placement.ChainID, _ struct{}) bool { return w.record(recFormer, id) })
+	t.formerChains.Scan(func(id placement.ChainID, _ struct{}) bool { return w.writeRecord(recFormerPoolChain, id) })
 }
 
 func (s *loader) loadPool(body []byte) error {
@@ -191,13 +191,13 @@ func (s *state) endSessions(present *View) {
 			s.dropPool(p.ID)
 		}
 	}
-	s.pools.held, s.pools.former = s.level >= placement.PoolsLevel, forkPools(present).former
+	s.pools.grantsSuspended, s.pools.formerChains = s.level >= placement.PoolsLevel, forkPools(present).formerChains
 	if present.Owners == nil {
 		return
 	}
 	present.Owners.Ascend("", func(id placement.ChainID, o *placement.Owner) bool {
 		if c := s.chain(id); o.Pool != "" && (c == nil || c.Spec.Pool == "") {
-			s.pools.former.Set(id, struct{}{})
+			s.pools.formerChains.Set(id, struct{}{})
 		}
 		return true
 	})

@@ -36,14 +36,14 @@ const (
 	recRequest
 	recDecision
 	recEnd
-	recAct   // since feature level 3
-	recOwner // since feature level 4
-	recLease // since feature level 4
-	recLoads // since feature level 4
-	recPast  // since feature level 6
-	recPool  // from here on: feature level 10
+	recAudit          // since feature level 3
+	recOwner          // since feature level 4
+	recLease          // since feature level 4
+	recLoads          // since feature level 4
+	recVersionHistory // since feature level 6
+	recPool           // from here on: feature level 10
 	recWorker
-	recFormer
+	recFormerPoolChain
 	recScores // since feature level 13
 )
 
@@ -103,11 +103,11 @@ func (v *View) header() headerRecord {
 		Freeze: (*freezeRecord)(v.Freeze), Pause: (*pauseRecord)(v.RepairPause), Guard: v.RestoreGuard,
 		Forced:  convert(v.Forced, func(f placement.Forced) forcedRecord { return forcedRecord(f) }),
 		Counts:  [5]int{v.Nodes.Len(), v.Chains.Len(), v.tombstones.Len(), v.unlisted.byNode.Len(), v.requests.Len()},
-		History: v.decisions.len(), Heartbeat: heartbeatToRecord(v.Heartbeat), Acts: v.acts.len(),
+		History: v.decisions.len(), Heartbeat: heartbeatToRecord(v.Heartbeat), Acts: v.auditLog.len(),
 		Owners: owners, LeaseMax: v.LeaseMax, Stretched: v.LeasesStretched, Loads: loads, LoadUnit: v.Loads.Unit,
-		Pasts: v.past.byChain.Len(), Recovered: v.past.recoveries, Pools: v.pools.header(v.PoolsHeld),
+		Pasts: v.versions.byChain.Len(), Recovered: v.versions.recoveries, Pools: v.pools.header(v.PoolsHeld),
 		Churn: v.churn, UnitLead: v.Averages.Unit - v.Loads.Unit, Assigned: v.Assigned, Variation: v.Averages.Variation,
-		Flows:  v.flows,
+		Flows:  v.scoreFlows,
 		Scores: len(v.Scores),
 	}
 }
@@ -131,7 +131,7 @@ func (w *recordWriter) writeBytes(p []byte) {
 	}
 }
 
-func (w *recordWriter) record(kind recordKind, body any) bool {
+func (w *recordWriter) writeRecord(kind recordKind, body any) bool {
 	w.body.Reset()
 	if err := cborModes.enc.MarshalToBuffer(body, &w.body); err != nil && w.err == nil {
 		w.err = err
@@ -147,14 +147,14 @@ func (w *recordWriter) writeChains(all placement.Table[placement.ChainID, *place
 	all.Ascend("", func(_ placement.ChainID, c *placement.Chain) bool {
 		f.add(c)
 		if f.isFull() {
-			w.record(recChains, &f.frameRecord)
+			w.writeRecord(recChains, &f.frameRecord)
 			f.clear()
 			runtime.Gosched() // let a waiting Apply run
 		}
 		return w.err == nil
 	})
 	if len(f.IDs) > 0 {
-		w.record(recChains, &f.frameRecord)
+		w.writeRecord(recChains, &f.frameRecord)
 	}
 }
 
@@ -163,32 +163,38 @@ func (w *recordWriter) writeChains(all placement.Table[placement.ChainID, *place
 func (v *View) WriteTo(out io.Writer) (int64, error) {
 	w := &recordWriter{w: bufio.NewWriterSize(out, snapshotBufSize), sum: sha256.New()}
 	w.writeBytes([]byte(snapshotMagic))
-	w.record(recHeader, v.header())
-	v.Nodes.Ascend("", func(_ placement.NodeID, n *placement.Node) bool { return w.record(recNode, nodeToRecord(n)) })
+	w.writeRecord(recHeader, v.header())
+	v.Nodes.Ascend("", func(_ placement.NodeID, n *placement.Node) bool { return w.writeRecord(recNode, nodeToRecord(n)) })
 	w.writePools(v.pools)
 	w.writeChains(v.Chains)
-	v.tombstones.Scan(func(_ placement.ChainID, t Tombstone) bool { return w.record(recTombstone, tombstoneRecord(t)) })
-	v.unlisted.byNode.Scan(func(_ string, s UnlistedCopy) bool { return w.record(recUnlisted, unlistedRecord(s)) })
-	v.requests.Scan(func(_ string, r *request) bool {
-		return w.record(recRequest, requestRecord{r.key, r.hash, r.expires, r.answer})
+	v.tombstones.Scan(func(_ placement.ChainID, t Tombstone) bool {
+		return w.writeRecord(recTombstone, tombstoneRecord(t))
+	})
+	v.unlisted.byNode.Scan(func(_ string, s UnlistedCopy) bool { return w.writeRecord(recUnlisted, unlistedRecord(s)) })
+	v.requests.Scan(func(_ string, r *cachedAnswer) bool {
+		return w.writeRecord(recRequest, requestRecord{r.key, r.hash, r.expires, r.answer})
 	})
 	for i := range v.decisions.len() {
-		w.record(recDecision, historyToRecord(&v.decisions.at(i).value))
+		w.writeRecord(recDecision, historyToRecord(&v.decisions.at(i).value))
 	}
-	for i := range v.acts.len() {
-		w.record(recAct, actToRecord(&v.acts.at(i).value))
+	for i := range v.auditLog.len() {
+		w.writeRecord(recAudit, actToRecord(&v.auditLog.at(i).value))
 	}
 	if v.Owners != nil {
-		v.Owners.Ascend("", func(_ placement.ChainID, o *placement.Owner) bool { return w.record(recOwner, ownerToRecord(o)) })
+		v.Owners.Ascend("", func(_ placement.ChainID, o *placement.Owner) bool {
+			return w.writeRecord(recOwner, ownerToRecord(o))
+		})
 		v.Leases.Ascend(0, func(process placement.Incarnation, l placement.Lease) bool {
-			return l.Superseded == placement.Never || w.record(recLease, leaseRecord{process, l.Superseded})
+			return l.Superseded == placement.Never || w.writeRecord(recLease, leaseRecord{process, l.Superseded})
 		})
 	}
 	w.writeLoads(v.Loads.Chains, v.Averages.Chains)
 	w.writeLoads(v.Loads.Pooled, v.Loads.Pooled)
-	v.past.byChain.Scan(func(_ placement.ChainID, p *chainPast) bool { return w.record(recPast, pastToRecord(p)) })
+	v.versions.byChain.Scan(func(_ placement.ChainID, p *versionHistory) bool {
+		return w.writeRecord(recVersionHistory, versionHistoryToRecord(p))
+	})
 	for _, t := range v.Scores {
-		w.record(recScores, scoresToRecord(t))
+		w.writeRecord(recScores, scoresToRecord(t))
 	}
 	w.writeBytes([]byte{byte(recEnd)})
 	sum := w.sum.Sum(nil)

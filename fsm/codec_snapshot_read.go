@@ -86,7 +86,7 @@ func readSnapshot(in io.Reader, bytesMax int64) (*state, error) {
 		if err := l.load(kind, body); err != nil {
 			return err
 		}
-		if bytesMax > 0 && l.chainMemory+keptMemory(l.tombstones.Len(), l.past) > bytesMax {
+		if bytesMax > 0 && l.chainMemory+keptMemory(l.tombstones.Len(), l.versions) > bytesMax {
 			return fmt.Errorf("%w: its state takes more than %s, the limit for these servers; give them more memory, "+
 				"or first run holdfast config set state_quota=off", errSnapshot, units.FormatSize(bytesMax))
 		}
@@ -163,7 +163,7 @@ func readRecords(in io.Reader, load func(recordKind, []byte) error) error {
 type loader struct {
 	*state
 	head        headerRecord
-	names       map[placement.NodeID]placement.NodeID // interned node ids
+	nodeIDs     map[placement.NodeID]placement.NodeID // interned node ids
 	nodeEntries map[placement.NodeID]*nodeEntry       // a cache of the entries of state.byNode
 
 	lenient bool // skip what a later build has added
@@ -171,7 +171,7 @@ type loader struct {
 
 func newLoader() *loader {
 	return &loader{
-		state: newState(), names: map[placement.NodeID]placement.NodeID{}, nodeEntries: map[placement.NodeID]*nodeEntry{},
+		state: newState(), nodeIDs: map[placement.NodeID]placement.NodeID{}, nodeEntries: map[placement.NodeID]*nodeEntry{},
 	}
 }
 
@@ -209,12 +209,12 @@ func (s *loader) load(kind recordKind, body []byte) error {
 		return decodeInto(body, func(r *unlistedRecord) { s.loadUnlisted(UnlistedCopy(*r)) })
 	case recRequest:
 		return decodeInto(body, func(r *requestRecord) {
-			s.setRequest(&request{key: r.Key, hash: r.Hash, expires: r.Expires, answer: r.Answer}, encodedSize(r.Answer))
+			s.setRequest(&cachedAnswer{key: r.Key, hash: r.Hash, expires: r.Expires, answer: r.Answer}, encodedSize(r.Answer))
 		})
 	case recDecision:
 		return decodeInto(body, func(r *historyRecord) { s.decisions.push(r.Revision, *r.record()) })
-	case recAct:
-		return decodeInto(body, func(r *actRecord) { s.addAct(r.act()) })
+	case recAudit:
+		return decodeInto(body, func(r *actRecord) { s.appendAuditRecord(r.act()) })
 	case recOwner:
 		return decodeInto(body, func(r *ownerRecord) {
 			r.Node, r.To, r.Pool = s.intern(r.Node), s.intern(r.To), s.internPool(r.Pool)
@@ -229,8 +229,8 @@ func (s *loader) load(kind recordKind, body []byte) error {
 		})
 	case recLoads:
 		return decodeInto(body, s.loadLoads)
-	case recPast:
-		return decodeInto(body, s.loadPast)
+	case recVersionHistory:
+		return decodeInto(body, s.loadVersionHistory)
 	case recPool:
 		return s.loadPool(body)
 	case recWorker:
@@ -242,8 +242,8 @@ func (s *loader) load(kind recordKind, body []byte) error {
 		return nil
 	case recScores:
 		return s.loadScores(body)
-	case recFormer:
-		return decodeInto(body, func(id *placement.ChainID) { s.pools.former.Set(*id, struct{}{}) })
+	case recFormerPoolChain:
+		return decodeInto(body, func(id *placement.ChainID) { s.pools.formerChains.Set(*id, struct{}{}) })
 	default:
 		return fmt.Errorf("%w: it has a record of unknown kind %d; upgrade this node", errSnapshot, kind)
 	}
@@ -254,7 +254,7 @@ func (s *loader) load(kind recordKind, body []byte) error {
 func (s *loader) loadUnlisted(x UnlistedCopy) {
 	s.unlisted.set(x)
 	if c := s.nonPoolChain(x.Chain); c != nil && s.level >= feature.Adoption {
-		s.setForeign(c) // this state is not shared yet
+		s.setForeignNodes(c) // this state is not shared yet
 	}
 }
 
@@ -281,7 +281,7 @@ func (s *loader) loadChains(body []byte) error {
 		if err != nil {
 			return err
 		}
-		s.add(c)
+		s.addChain(c)
 	}
 	if !f.done() {
 		return fmt.Errorf("%w: unexpected data in a frame", errSnapshot)
@@ -289,11 +289,11 @@ func (s *loader) loadChains(body []byte) error {
 	return nil
 }
 
-// add adds a chain. Chains arrive in id order, so every list grows at its end. That is faster than
+// addChain adds a chain. Chains arrive in id order, so every list grows at its end. That is faster than
 // state.reindexChain.
-func (s *loader) add(c *placement.Chain) {
+func (s *loader) addChain(c *placement.Chain) {
 	s.chains.Load(c.ID, c)
-	s.addMember(c)
+	s.addChainToPool(c)
 	s.chainMemory += memoryOfChain(c.ID, c.Spec)
 	for i := range c.Holders {
 		h := &c.Holders[i]
@@ -303,7 +303,7 @@ func (s *loader) add(c *placement.Chain) {
 			s.nodeEntries[h.Node] = n
 		}
 		n.chains.Load(c.ID, struct{}{})
-		n.usage, n.uses = n.usage.Add(holderUsage(c, h)), n.uses.Add(c.Spec.Uses, +1)
+		n.usage, n.resourceUse = n.usage.Add(holderUsage(c, h)), n.resourceUse.Add(c.Spec.Uses, +1)
 	}
 	s.countMoves(c, +1)
 	s.timersUntil = max(s.timersUntil, lastTimerEnd(c, &s.config))
@@ -318,10 +318,10 @@ func compact[K cmp.Ordered, V any](m *btree.Map[K, V]) *btree.Map[K, V] {
 
 // intern returns the shared copy of a node id.
 func (s *loader) intern(id placement.NodeID) placement.NodeID {
-	if known, ok := s.names[id]; ok {
+	if known, ok := s.nodeIDs[id]; ok {
 		return known
 	}
-	s.names[id] = id
+	s.nodeIDs[id] = id
 	return id
 }
 
@@ -348,18 +348,18 @@ func (s *state) setHeader(h *headerRecord) error {
 	s.clusterID, s.name, s.lineage, s.level = h.ClusterID, h.Name, h.Lineage, h.Level
 	s.rev, s.index, s.term, s.now = h.Revision, h.Index, h.Term, h.Now
 	s.config, s.configGen = placement.Config(h.Config), h.ConfigGen
-	s.freeze, s.pause = (*placement.Freeze)(h.Freeze), (*placement.RepairPause)(h.Pause)
-	s.guard, s.past.recoveries = h.Guard, h.Recovered
+	s.freeze, s.repairPause = (*placement.Freeze)(h.Freeze), (*placement.RepairPause)(h.Pause)
+	s.restoreGuard, s.versions.recoveries = h.Guard, h.Recovered
 	s.heartbeat = h.Heartbeat.heartbeat()
-	s.owners.ttlMax, s.pools.held = h.LeaseMax, h.Pools.Held
-	s.assigned = h.Assigned
+	s.owners.leaseTTLMax, s.pools.grantsSuspended = h.LeaseMax, h.Pools.Held
+	s.assignedCopies = h.Assigned
 	s.loads.variation = h.Variation
-	s.loads.latest.unit = h.LoadUnit
-	s.loads.average.unit = h.LoadUnit + h.UnitLead
-	s.owners.stretched = h.Stretched
+	s.loads.latest.loadPerWeight = h.LoadUnit
+	s.loads.average.loadPerWeight = h.LoadUnit + h.UnitLead
+	s.owners.leasesStretched = h.Stretched
 	s.churn = h.Churn
-	s.flows = h.Flows
-	s.forced = convert(h.Forced, func(f forcedRecord) placement.Forced { return placement.Forced(f) })
+	s.scoreFlows = h.Flows
+	s.forcedMoves = convert(h.Forced, func(f forcedRecord) placement.Forced { return placement.Forced(f) })
 	s.changes = ring[Change]{}
 	s.changesSince = s.rev // changes before a snapshot are not kept: readers must list again
 	s.lastSweep = s.now / placement.Time(time.Second)
@@ -374,10 +374,11 @@ func (s *loader) finish() error {
 		return true
 	})
 	got := [5]int{s.nodes.Len(), s.chains.Len(), s.tombstones.Len(), s.unlisted.byNode.Len(), s.requests.Len()}
-	if got != s.head.Counts || s.decisions.len() != s.head.History || s.acts.len() != s.head.Acts ||
+	if got != s.head.Counts || s.decisions.len() != s.head.History || s.auditLog.len() != s.head.Acts ||
 		len(s.scores) != s.head.Scores ||
-		s.owners.all.Len() != s.head.Owners || s.loads.latest.chains.Len()+s.loads.latest.pooled.Len() != s.head.Loads ||
-		s.past.byChain.Len() != s.head.Pasts || s.pools.header(s.pools.held) != s.head.Pools || s.pools.members.Len() != s.pools.all.Len() {
+		s.owners.all.Len() != s.head.Owners || s.loads.latest.chains.Len()+s.loads.latest.poolChains.Len() != s.head.Loads ||
+		s.versions.byChain.Len() != s.head.Pasts || s.pools.header(s.pools.grantsSuspended) != s.head.Pools ||
+		s.pools.members.Len() != s.pools.all.Len() {
 		return fmt.Errorf("%w: it has fewer records than its header says", errSnapshot)
 	}
 	return nil

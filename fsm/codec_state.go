@@ -379,13 +379,13 @@ func resultToRecord(r Result) resultRecord {
 	}
 	for i, code := range r.Items {
 		if code != placement.Accepted {
-			rec.refuse(code, uint16(i)) //nolint:gosec // at most ItemsMax
+			rec.addRefusedItem(code, uint16(i)) //nolint:gosec // at most ItemsMax
 		}
 	}
 	return rec
 }
 
-func (r *resultRecord) refuse(code placement.Code, item uint16) {
+func (r *resultRecord) addRefusedItem(code placement.Code, item uint16) {
 	i := slices.IndexFunc(r.Refused, func(x refusedRecord) bool { return x.Code == code })
 	if i < 0 {
 		i, r.Refused = len(r.Refused), append(r.Refused, refusedRecord{Code: code})

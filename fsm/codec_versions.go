@@ -4,11 +4,11 @@ import "github.com/holdfast-cluster/holdfast/placement"
 
 // Records of the snapshot for kept versions. All need feature level 6.
 
-type pastRecord struct {
+type versionHistoryRecord struct {
 	Chain    placement.ChainID  `cbor:"1,keyasint"`
 	Versions []versionRecord    `cbor:"2,keyasint,omitempty"`
 	Refused  []refusedUpload    `cbor:"3,keyasint,omitempty"`
-	Gaps     []versionGap       `cbor:"4,keyasint,omitempty"`
+	Gaps     []lostRange        `cbor:"4,keyasint,omitempty"`
 	Search   placement.Revision `cbor:"5,keyasint,omitempty"`
 	Chosen   placement.Revision `cbor:"6,keyasint,omitempty"`
 	Fenced   placement.Token    `cbor:"7,keyasint,omitempty"`
@@ -36,9 +36,10 @@ type versionCopyRecord struct {
 	Order Order            `cbor:"3,keyasint,omitempty"`
 }
 
-func pastToRecord(p *chainPast) pastRecord {
-	return pastRecord{
-		p.chain, convert(p.versions, versionToRecord), p.refused, p.gaps, p.searchSince, p.autoChosen, p.fencedToken,
+func versionHistoryToRecord(p *versionHistory) versionHistoryRecord {
+	return versionHistoryRecord{
+		p.chain, convert(p.versions, versionToRecord), p.refusedUploads, p.lostRanges, p.searchSince, p.autoChosenVersion,
+		p.fencedToken,
 	}
 }
 
@@ -55,8 +56,10 @@ func versionToRecord(v Version) versionRecord {
 	return r
 }
 
-func (s *loader) loadPast(r *pastRecord) {
-	s.past.set(&chainPast{r.Chain, convert(r.Versions, s.loadVersion), r.Refused, r.Gaps, r.Search, r.Chosen, r.Fenced})
+func (s *loader) loadVersionHistory(r *versionHistoryRecord) {
+	s.versions.set(&versionHistory{
+		r.Chain, convert(r.Versions, s.loadVersion), r.Refused, r.Gaps, r.Search, r.Chosen, r.Fenced,
+	})
 }
 
 func (s *loader) loadVersion(r versionRecord) Version {

@@ -77,11 +77,11 @@ func (s *state) endEntry() *Entry {
 // noteChain records a change of a chain. It skips changes of progress and bookkeeping. It also skips
 // changes of Holder.Unconfirmed, because every restart of a node sets that flag on all the node's copies. e
 // may be nil.
-func (e *Entry) noteChain(id placement.ChainID, was, is *placement.Chain) {
-	if e == nil || was != nil && is != nil && samePlacement(was, is) {
+func (e *Entry) noteChain(id placement.ChainID, before, after *placement.Chain) {
+	if e == nil || before != nil && after != nil && samePlacement(before, after) {
 		return
 	}
-	e.Chains = append(e.Chains, Earlier[placement.ChainID, placement.Chain]{id, was})
+	e.Chains = append(e.Chains, Earlier[placement.ChainID, placement.Chain]{id, before})
 }
 
 func samePlacement(a, b *placement.Chain) bool {
@@ -95,36 +95,37 @@ func samePlacement(a, b *placement.Chain) bool {
 }
 
 // noteNode records a change of a node's state, eligibility or address. e may be nil.
-func (e *Entry) noteNode(id placement.NodeID, was, is *placement.Node, at placement.Revision) {
+func (e *Entry) noteNode(id placement.NodeID, old, cur *placement.Node, at placement.Revision) {
 	if e == nil {
 		return
 	}
 	var why placement.Reason
 	switch {
-	case was == nil:
+	case old == nil:
 		why.Name = "joined"
-	case is == nil:
+	case cur == nil:
 		why.Name = "removed"
-	case was.State != is.State:
-		why = placement.Reason{Name: placement.ReasonName(is.State), Detail: "was " + string(was.State)}
-		if c := is.Condition(placement.ConditionFailing); c != nil {
+	case old.State != cur.State:
+		why = placement.Reason{Name: placement.ReasonName(cur.State), Detail: "was " + string(old.State)}
+		if c := cur.Condition(placement.ConditionFailing); c != nil {
 			why.Detail += "; " + c.Why
 		}
-	case was.Eligibility != is.Eligibility:
-		why = placement.Reason{Name: placement.ReasonName(is.Eligibility), Detail: "was " + string(was.Eligibility)}
+	case old.Eligibility != cur.Eligibility:
+		why = placement.Reason{Name: placement.ReasonName(cur.Eligibility), Detail: "was " + string(old.Eligibility)}
 	default:
-		if why = conditionChange(was, is); why.Name == "" && was.Addresses == is.Addresses {
+		if why = conditionChange(old, cur); why.Name == "" && old.Addresses == cur.Addresses {
 			return
 		}
 	}
-	e.Nodes = append(e.Nodes, Earlier[placement.NodeID, placement.Node]{id, was})
+	e.Nodes = append(e.Nodes, Earlier[placement.NodeID, placement.Node]{id, old})
 	if why.Name != "" {
-		e.record(at, KindNode, id, why)
+		e.addRecord(at, KindNode, id, why)
 	}
 }
 
-// record adds a change of a node or of the leader to the decisions.
-func (e *Entry) record(at placement.Revision, kind placement.Kind, node placement.NodeID, why placement.Reason) {
+// addRecord adds a history record that is not a scheduler decision, such as a change of a node or of the
+// leader.
+func (e *Entry) addRecord(at placement.Revision, kind placement.Kind, node placement.NodeID, why placement.Reason) {
 	e.Records = append(e.Records, placement.Record{
 		Revision: at, Index: e.Index, Term: e.Term, Wall: e.Wall, Actor: e.actor,
 		Decision: placement.Decision{
@@ -133,23 +134,24 @@ func (e *Entry) record(at placement.Revision, kind placement.Kind, node placemen
 	})
 }
 
-// asksForTransfer reports whether the current operation is a client's request for another leader.
-func (t *tx) asksForTransfer() bool {
+// isLeaderTransferRequest reports whether the current operation is a client's request for another leader.
+func (t *tx) isLeaderTransferRequest() bool {
 	_, elected := t.op.Body.(*Elected)
 	return elected && t.op.isAudited() && t.level >= feature.Told
 }
 
 // recordElection records that a node has become the leader, or that a client asks for another leader.
 func (t *tx) recordElection(b *Elected) Result {
-	if t.asksForTransfer() {
-		t.nextRevision() // an act needs a revision of its own
+	if t.isLeaderTransferRequest() {
+		t.nextRevision() // an audit record needs a revision of its own
 		return Result{}
 	}
 	if _, err := placement.ParseNodeID(string(b.Node)); err != nil {
 		return refuse(placement.Invalid, "%v", err)
 	}
 	if at := t.nextRevision(); t.entry != nil {
-		t.entry.record(at, KindLeader, b.Node, placement.Reason{Name: "elected", Detail: fmt.Sprintf("in term %d", t.term)})
+		t.entry.addRecord(at, KindLeader, b.Node,
+			placement.Reason{Name: "elected", Detail: fmt.Sprintf("in term %d", t.term)})
 	}
 	return Result{}
 }
@@ -163,7 +165,7 @@ func (t *tx) recordFirstLeader() {
 		return
 	}
 	why := placement.Reason{Name: "founded", Detail: fmt.Sprintf("the first leader, in term %d", t.term)}
-	t.entry.record(placement.Revision(t.configGen), KindLeader, placement.NodeID(node), why)
+	t.entry.addRecord(placement.Revision(t.configGen), KindLeader, placement.NodeID(node), why)
 }
 
 // Walk is a query over the history of entries. Its callbacks get the entries and gaps, newest first.

@@ -77,7 +77,7 @@ func TestRestoredAdoptionOfRemovedNode(t *testing.T) {
 	r.observe("a", placement.NodeDead)
 	r.do(&RemoveNode{Node: "a", AllowDataLoss: true})
 	r.restoreFrom(saved)
-	if left := r.m.View().unlisted.on("a", ""); len(left) > 0 {
+	if left := r.m.View().unlisted.onNode("a", ""); len(left) > 0 {
 		t.Errorf("copies of a node that is no member: %+v", left)
 	}
 	r.do(&DeleteChain{Chain: "x"})

@@ -43,7 +43,7 @@ func (m *Machine) View() *View { return m.view.Load() }
 func (m *Machine) publish(before *View) {
 	m.view.Store(stateOf(m).immutableView())
 	if before != nil {
-		close(before.next)
+		close(before.superseded)
 	}
 }
 
@@ -53,23 +53,23 @@ type View struct {
 	placement.View
 
 	decisions    ring[placement.Record]
-	acts         ring[Act]
+	auditLog     ring[Act]
 	changes      ring[Change]
 	unlisted     unlistedCopies
 	tombstones   tree[placement.ChainID, Tombstone]
-	requests     tree[string, *request]
-	past         pastTable
+	requests     tree[string, *cachedAnswer]
+	versions     versionTable
 	pools        *poolTable // nil if the pool table is empty
 	churn        churnBuckets
-	flows        []Flow
+	scoreFlows   []Flow
 	changesSince placement.Revision
 	timersUntil  placement.Time
 	chainMemory  int64
-	next         chan struct{}
+	superseded   chan struct{}
 }
 
 // Next returns a channel that is closed when there is a newer view.
-func (v *View) Next() <-chan struct{} { return v.next }
+func (v *View) Next() <-chan struct{} { return v.superseded }
 
 // ChangedSince calls visit for each change after revision since, oldest first, until visit
 // returns false. ChangedSince returns false if changes since then are no longer kept; the
@@ -83,9 +83,9 @@ func (v *View) ChangedSince(since placement.Revision, visit func(Change) bool) b
 	return true
 }
 
-// Touched calls chain or node with the id of each object that changed after revision since,
-// once per change. It returns false if changes since then are no longer kept: anything may
-// have changed. It implements what scheduler.Planner needs.
+// Touched reports each change after the given revision, by calling one of the two callbacks with the id of
+// the chain or node. It returns false if those changes are no longer kept, so anything may have changed.
+// scheduler.Planner uses it.
 func (v *View) Touched(since placement.Revision, chain func(placement.ChainID), node func(placement.NodeID)) bool {
 	return v.ChangedSince(since, func(c Change) bool {
 		switch c.Kind {
@@ -99,8 +99,8 @@ func (v *View) Touched(since placement.Revision, chain func(placement.ChainID), 
 	})
 }
 
-// Decisions calls visit for each record in the decision history whose revision is below before (0 = no
-// limit), newest first, until visit returns false.
+// Decisions calls visit for each record of the decision history below the given revision (0 = no limit),
+// newest first, until visit returns false.
 func (v *View) Decisions(before placement.Revision, visit func(*placement.Record) bool) {
 	v.decisions.descend(before, visit)
 }
@@ -130,11 +130,11 @@ func (v *View) UnlistedCopies(node placement.NodeID, visit func(UnlistedCopy) bo
 
 // HasUnlisted reports whether node has a copy of a chain that the state does not list.
 func (v *View) HasUnlisted(node placement.NodeID, chain placement.ChainID) bool {
-	return len(v.unlisted.on(node, chain)) > 0
+	return len(v.unlisted.onNode(node, chain)) > 0
 }
 
-// ReportedChains calls visit for each chain from first on that has unlisted copies, with
-// these copies in node order, until visit returns false. The chain need not exist.
+// ReportedChains calls visit for each chain id that has unlisted copies, starting at the given id, until
+// visit returns false. The copies are in node order. The chain need not exist.
 func (v *View) ReportedChains(first placement.ChainID, visit func(placement.ChainID, []UnlistedCopy) bool) {
 	var copies []UnlistedCopy // of one chain
 	goesOn := true
@@ -157,11 +157,11 @@ func (v *View) ReportedChains(first placement.ChainID, visit func(placement.Chai
 // per node, all with the same bytes. The argument from has the meaning of [PutChain].From. If PutChain
 // would be refused, CopiesToAdopt returns the refusal. Only a database can adopt copies whose Data is set.
 func (v *View) CopiesToAdopt(id placement.ChainID, from placement.NodeID) ([]UnlistedCopy, placement.Verdict) {
-	hasAcks := func(s UnlistedCopy) bool { return s.Data != "" && s.Foreign }
-	if slices.ContainsFunc(v.unlisted.usable(id, v.tombstones), hasAcks) {
+	isDatabaseCopy := func(s UnlistedCopy) bool { return s.Data != "" && s.Foreign }
+	if slices.ContainsFunc(v.unlisted.usableCopies(id, v.tombstones), isDatabaseCopy) {
 		return v.unlisted.dataToAdopt(id, from, v.FeatureLevel)
 	}
-	return v.unlisted.adoptable(id, from, v.tombstones)
+	return v.unlisted.adoptableCopies(id, from, v.tombstones)
 }
 
 // OrphanCount returns the number of copies that only an operator can adopt or delete.
@@ -195,7 +195,7 @@ func (v *View) Answered(key string) bool {
 //go:noinline
 func (v *View) WithoutRequests() *View {
 	out := *v
-	out.requests = new(btree.Map[string, *request])
+	out.requests = new(btree.Map[string, *cachedAnswer])
 	return &out
 }
 

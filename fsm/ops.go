@@ -270,7 +270,7 @@ const (
 	CopyOrphan  CopyVerdict = "orphan"
 )
 
-// CopyAnswer is the verdict on one unlisted copy.
+// CopyAnswer tells a node whether one of its unlisted copies is adopted, kept or discarded.
 type CopyAnswer struct {
 	Chain   placement.ChainID
 	Epoch   placement.Epoch
@@ -317,8 +317,8 @@ type Change struct {
 	Kind     ChangeKind
 	ID       string // chain id, node id; "" for the configuration
 	Deleted  bool
-	// Pool is what the chain, decision or worker belongs to, or the pool itself. So a watcher of one pool
-	// can tell whether a deletion concerns it.
+	// Pool is the pool of the changed chain, decision or worker, or the changed pool itself. It lets a client
+	// filter changes by pool, even if the object is deleted.
 	Pool placement.PoolID
 }
 

@@ -21,8 +21,8 @@ type GrantPrimary struct {
 	// Keep records a [placement.LossyGrant], so that copies with writes that Node lacks are kept. Added in
 	// feature level 12.
 	Keep bool `cbor:"8,keyasint,omitempty"`
-	// Unwritten says that the copy has no write that a client made under the last token. Added in feature
-	// level 15.
+	// Unwritten says that the new primary's copy has no client write from the previous primary's time. Added
+	// in feature level 15.
 	Unwritten bool `cbor:"9,keyasint,omitempty"`
 }
 

@@ -64,11 +64,11 @@ func RewriteAs(saved io.Reader, present *View, lineage string, act Act, out io.W
 	if s.level > present.FeatureLevel {
 		return fmt.Errorf("%w: it has feature level %d, but the cluster has %d; upgrade every server first", errSnapshot, s.level, present.FeatureLevel)
 	}
-	if err := checkReserved(new(s.liveView()), &present.View); err != nil {
+	if err := checkReservedIDs(new(s.liveView()), &present.View); err != nil {
 		return err
 	}
 	from := restoreKindOf(s.clusterID, s.lineage, present)
-	savedOrigin := cmp.Or(s.past.Origin, s.clusterID)
+	savedOrigin := cmp.Or(s.versions.Origin, s.clusterID)
 	savedLineage := s.lineage
 	s.clusterID, s.name, s.lineage = present.ClusterID, present.ClusterName, lineage
 	s.config, s.level = raisedConfig(s.config, s.level, present.FeatureLevel), present.FeatureLevel
@@ -76,61 +76,63 @@ func RewriteAs(saved io.Reader, present *View, lineage string, act Act, out io.W
 		s.rev = skipToClock(s.rev, act.Wall)
 	}
 	if from == otherCluster { // cluster times do not compare, so scores keep the time they had left
-		s.delayScores(max(present.Now.Sub(s.now), 0))
+		s.shiftScoreTimes(max(present.Now.Sub(s.now), 0))
 	}
 	s.now = max(s.now, present.Now)
-	s.keepHistory(present, from)
-	s.keepPast(present, from)
+	s.carryOverHistory(present, from)
+	s.carryOverVersions(present, from)
 	s.forgetUnlisted(present)
 	s.forgetStaleTombstones(present, from)
 	if s.level >= placement.ReplicationLevel && from != ownLog {
-		s.keepDatabases(present)
+		s.carryOverDatabases(present)
 	}
-	s.keepContents(present, from)
-	s.keepDoubted(present)
-	s.keepProven(present, from)
-	s.keepOrigin(present, from, savedOrigin, savedLineage)
+	s.carryOverContents(present, from)
+	s.carryOverDoubtedCopies(present)
+	s.carryOverRunnerCopies(present, from)
+	s.setRestoredOrigin(present, from, savedOrigin, savedLineage)
 	s.index, s.term = present.Index, present.Term
 	s.heartbeat = present.Heartbeat // it depends on the present machines
-	s.flows = present.flows
+	s.scoreFlows = present.scoreFlows
 	s.churn = present.churn // a restore does not undo the moves of the last hour
-	s.forced = nil
-	s.requests = new(btree.Map[string, *request])
-	s.keepNodes(present)
-	s.keepHolds(present)
+	s.forcedMoves = nil
+	s.requests = new(btree.Map[string, *cachedAnswer])
+	s.carryOverNodes(present)
+	s.carryOverHolds(present)
 	s.rewriteChains()
-	stretched := s.mayHaveStretched(from)
+	stretched := s.mayHaveStretchedLeases(from)
 	s.endSessions(present)
 	if s.level >= feature.Owners {
 		savedOwners := s.owners
-		s.keepOwners(present, stretched)
-		s.doubtMembers(&savedOwners, present, from)
+		s.carryOverOwners(present, stretched)
+		s.markMembersDoubted(&savedOwners, present, from)
 	}
 	s.configGen = placement.Generation(s.nextRevision())
 	if act.Act != "" && s.level >= feature.Audit {
 		act.Revision = s.rev
 		act.At = s.now
 		act.Before, act.After = changedSettings(present.Config, s.config)
-		s.addAct(act)
+		s.appendAuditRecord(act)
 	}
 	_, err = s.immutableView().WriteTo(out)
 	return err
 }
 
-// SettingsRestored returns the settings that restoring saved over present changes, as an [Act] has them.
+// SettingsRestored returns the settings that a restore of the saved state would change, in the format of
+// [Act].Before and After.
 func SettingsRestored(saved, present *View) (before, after string) {
 	return changedSettings(present.Config, raisedConfig(saved.Config, saved.FeatureLevel, present.FeatureLevel))
 }
 
 func changedSettings(old, next placement.Config) (before, after string) {
-	var d difference
+	var d fieldDiff
 	addDiff(&d, &old, &next)
 	return d.before.String(), d.after.String()
 }
 
-// keepNodes replaces the nodes with the present ones, and makes the guard wait for them.
-func (s *state) keepNodes(present *View) {
-	s.guard, s.nodeCounts = nil, nil
+// carryOverNodes replaces the snapshot's nodes with the present ones, and makes the restore guard wait for
+// their inventories.
+func (s *state) carryOverNodes(present *View) {
+	s.restoreGuard, s.nodeCounts = nil, nil
 	s.nodes = new(btree.Map[placement.NodeID, *placement.Node])
 	present.Nodes.Ascend("", func(id placement.NodeID, old *placement.Node) bool {
 		n := *old
@@ -140,14 +142,14 @@ func (s *state) keepNodes(present *View) {
 		}
 		s.nodes.Set(id, &n)
 		if n.State != placement.NodeLeft { // nodes that left will not report
-			s.guard = append(s.guard, id)
+			s.restoreGuard = append(s.restoreGuard, id)
 		}
 		return true
 	})
 }
 
-// forgetUnlisted keeps only the copies that chains were adopting on present members. The
-// nodes report the others again.
+// forgetUnlisted forgets the snapshot's unlisted copies, which the nodes will report again. It keeps those
+// that a node of the present cluster was adopting.
 func (s *state) forgetUnlisted(present *View) {
 	for _, x := range s.unlisted.all() {
 		if x.Verdict != CopyAdopt || present.Node(x.Node) == nil {
@@ -156,8 +158,8 @@ func (s *state) forgetUnlisted(present *View) {
 	}
 }
 
-// keepDoubted carries the present state's doubted copies over to the restored state.
-func (s *state) keepDoubted(present *View) {
+// carryOverDoubtedCopies carries the present state's doubted copies over to the restored state.
+func (s *state) carryOverDoubtedCopies(present *View) {
 	for _, x := range present.unlisted.all() {
 		if x.Doubted && x.Verdict != CopyDiscard {
 			x.Verdict = CopyWait
@@ -166,15 +168,15 @@ func (s *state) keepDoubted(present *View) {
 	}
 }
 
-// keepProven records the runners' copies that the present state knows to belong to the restored chains.
+// carryOverRunnerCopies records the runners' copies that the present state knows to belong to the restored chains.
 // These copies have no hash to prove it, and would otherwise be doubted (docs/internals/rules.md#s38).
-func (s *state) keepProven(present *View, from restoreKind) {
+func (s *state) carryOverRunnerCopies(present *View, from restoreKind) {
 	if s.level < feature.Steady || from != ownSnapshot {
 		return
 	}
 	for _, c := range s.chains.Values() {
-		is := present.Chain(c.ID)
-		if is == nil || c.SHA256() != "" {
+		current := present.Chain(c.ID)
+		if current == nil || c.SHA256() != "" {
 			continue
 		}
 		inRunner := func(h placement.Holder) bool {
@@ -184,10 +186,10 @@ func (s *state) keepProven(present *View, from restoreKind) {
 			was := c.Holder(h.Node)
 			return inRunner(h) && was != nil && was.Epoch == h.Epoch && was.Phase != placement.Pulling
 		}
-		if !slices.ContainsFunc(is.Holders, stayed) {
-			continue // only such a holder shows that the chain has had the same data all along
+		if !slices.ContainsFunc(current.Holders, stayed) {
+			continue // without an unchanged holder, the chain may have other data now
 		}
-		for _, h := range is.Holders {
+		for _, h := range current.Holders {
 			if inRunner(h) && !stayed(h) {
 				s.unlisted.set(UnlistedCopy{Node: h.Node, Chain: c.ID, Epoch: h.Epoch, Verdict: CopyWait})
 			}
@@ -210,8 +212,8 @@ func (s *state) rewriteChains() {
 		var kept []placement.Holder
 		for _, h := range c.Holders {
 			// A copy of a database that its node may be deleting must not become a member again.
-			goes := h.Phase == placement.Dropping && c.Spec.Acks != nil && s.level >= placement.KeptDataLevel
-			if goes || h.Phase == placement.Pulling || s.node(h.Node) == nil {
+			droppingReplica := h.Phase == placement.Dropping && c.Spec.Acks != nil && s.level >= placement.KeptDataLevel
+			if droppingReplica || h.Phase == placement.Pulling || s.node(h.Node) == nil {
 				continue
 			}
 			h.Phase, h.Unconfirmed, h.Since = placement.Ready, true, s.now
@@ -223,11 +225,11 @@ func (s *state) rewriteChains() {
 	}
 }
 
-// tokensSkipped is how far the revision counter jumps when the wall clock is of no use. revisionMax is the
+// revisionJump is how far the revision counter jumps when the wall clock is of no use. revisionMax is the
 // highest integer that is safe in JSON readers that use float64.
 const (
-	tokensSkipped = 1 << 40
-	revisionMax   = 1<<53 - 1
+	revisionJump = 1 << 40
+	revisionMax  = 1<<53 - 1
 )
 
 // skipToClock advances the revision counter to the wall clock in microseconds, so that new fencing tokens
@@ -237,25 +239,25 @@ func skipToClock(rev placement.Revision, now time.Time) placement.Revision {
 	if clock := placement.Revision(max(now.UnixMicro(), 0)); clock > rev && clock < revisionMax/2 { //nolint:gosec // not below zero
 		return clock
 	}
-	return skipTokens(rev)
+	return jumpRevision(rev)
 }
 
-// skipTokens advances the revision counter by a fixed step. It is skipToClock's fallback for an implausible
+// jumpRevision advances the revision counter by a fixed step. It is skipToClock's fallback for an implausible
 // clock.
-func skipTokens(rev placement.Revision) placement.Revision {
-	if rev > revisionMax-2*tokensSkipped {
+func jumpRevision(rev placement.Revision) placement.Revision {
+	if rev > revisionMax-2*revisionJump {
 		return rev
 	}
-	return rev + tokensSkipped
+	return rev + revisionJump
 }
 
-// keepOwners carries over the present owners that are nodes, because their processes keep running. An owner
+// carryOverOwners carries over the present owners that are nodes, because their processes keep running. An owner
 // is asked to give its chain back if the restored chain needs no owner, or has no copy on that node.
-func (s *state) keepOwners(present *View, stretched bool) {
+func (s *state) carryOverOwners(present *View, stretched bool) {
 	s.owners = forkOwners(&present.View)
-	s.owners.stretched = s.owners.stretched || stretched
+	s.owners.leasesStretched = s.owners.leasesStretched || stretched
 	v := s.liveView()
-	s.owners.ttlMax = max(s.owners.ttlMax, v.LeaseTTL())
+	s.owners.leaseTTLMax = max(s.owners.leaseTTLMax, v.LeaseTTL())
 	s.owners.leases.Copy().Scan(func(process placement.Incarnation, lease placement.Lease) bool {
 		if lease.Superseded != placement.Never {
 			lease.Superseded += s.now - present.Now

@@ -30,17 +30,17 @@ func restoreKindOf(clusterID, lineage string, present *View) restoreKind {
 	return otherCluster
 }
 
-// keepHistory carries the present audit log over a restore. If the snapshot is from another cluster, the
+// carryOverHistory carries the present audit log over a restore. If the snapshot is from another cluster, the
 // present audit records and decisions are appended to the snapshot's, with new revisions.
-func (s *state) keepHistory(present *View, from restoreKind) {
+func (s *state) carryOverHistory(present *View, from restoreKind) {
 	if from != otherCluster {
-		s.acts = present.acts
+		s.auditLog = present.auditLog
 		return
 	}
-	for i := range present.acts.len() {
-		a := present.acts.at(i).value
+	for i := range present.auditLog.len() {
+		a := present.auditLog.at(i).value
 		a.Revision = s.nextRevision()
-		s.addAct(a)
+		s.appendAuditRecord(a)
 	}
 	for i := range present.decisions.len() {
 		r := present.decisions.at(i).value
@@ -51,16 +51,16 @@ func (s *state) keepHistory(present *View, from restoreKind) {
 	}
 }
 
-// keepPast replaces the kept versions with the present ones, and records whether disks may have
+// carryOverVersions replaces the kept versions with the present ones, and records whether disks may have
 // versions that neither state knows.
-func (s *state) keepPast(present *View, from restoreKind) {
-	earlier := max(s.past.Restored, present.past.Restored)
-	s.past = newPastTable()
+func (s *state) carryOverVersions(present *View, from restoreKind) {
+	earlier := max(s.versions.Restored, present.versions.Restored)
+	s.versions = newVersionTable()
 	if s.level < VersionsLevel {
 		return
 	}
-	present.past.byChain.Scan(func(id placement.ChainID, _ *chainPast) bool {
-		p := present.past.edit(id)
+	present.versions.byChain.Scan(func(id placement.ChainID, _ *versionHistory) bool {
+		p := present.versions.cloneOf(id)
 		if s.nonPoolChain(id) == nil {
 			p.searchSince = 0
 		}
@@ -69,45 +69,45 @@ func (s *state) keepPast(present *View, from restoreKind) {
 				v.Expires += s.now - present.Now // adjust for the jump in cluster time
 			}
 			if from == ownLog {
-				p.versions[i].doubtMembers()
+				p.versions[i].markMembersDoubted()
 			}
 		}
-		s.past.set(p)
+		s.versions.set(p)
 		return true
 	})
-	s.past.recoveries = present.past.recoveries
+	s.versions.recoveries = present.versions.recoveries
 	if from != ownSnapshot {
-		s.past.Lost = s.nextRevision()
+		s.versions.Lost = s.nextRevision()
 	}
 	if from == otherCluster {
-		s.past.Imported = s.past.Lost
+		s.versions.Imported = s.versions.Lost
 	}
 	if s.level >= placement.KeptDataLevel {
-		s.past.Restored = s.nextRevision()
+		s.versions.Restored = s.nextRevision()
 	}
 	if s.level >= feature.Unheard {
-		s.past.Earlier = earlier
+		s.versions.Earlier = earlier
 	}
 }
 
-// keepContents gives each chain the content that the disks have now.
-func (s *state) keepContents(present *View, from restoreKind) {
+// carryOverContents gives each chain the content that the disks have now.
+func (s *state) carryOverContents(present *View, from restoreKind) {
 	for _, old := range s.chains.Values() {
 		if old.Spec.Pool != "" || old.Spec.Acks != nil {
 			continue
 		}
 		c, is := old.Clone(), present.Chain(old.ID)
-		switch deleted := deletedSince(old, present, from); {
+		switch deleted := deletedVersionIndex(old, present, from); {
 		case deleted >= 0:
-			p := s.past.edit(c.ID)
-			v := p.take(deleted)
+			p := s.versions.cloneOf(c.ID)
+			v := p.removeAt(deleted)
 			if is != nil && is.SHA256() != v.SHA256 { // created again: that is another chain's content
-				if other := presentVersion(is, s.rev, s.now.Add(s.config.DeleteGrace)); len(other.Copies) > 0 {
+				if other := replacedVersionOf(is, s.rev, s.now.Add(s.config.DeleteGrace)); len(other.Copies) > 0 {
 					s.keepVersion(p, other)
 				}
 			}
 			p.searchSince = 0
-			s.past.set(p)
+			s.versions.set(p)
 			c.Content = &placement.Content{Version: s.nextRevision(), SHA256: v.SHA256, Size: v.SizeBytes}
 			c.Holders = convert(v.Copies, func(at VersionCopy) placement.Holder {
 				return placement.Holder{Node: at.Node, Epoch: at.Epoch, Phase: placement.Ready, SHA256: v.SHA256, SizeBytes: v.SizeBytes}
@@ -128,8 +128,9 @@ func (s *state) keepContents(present *View, from restoreKind) {
 	}
 }
 
-// presentVersion returns the content of a chain that a restore replaces.
-func presentVersion(c *placement.Chain, at placement.Revision, expires placement.Time) Version {
+// replacedVersionOf returns a kept version with the present content of a chain, which the restore is about
+// to replace.
+func replacedVersionOf(c *placement.Chain, at placement.Revision, expires placement.Time) Version {
 	v := Version{State: VersionReplaced, SHA256: c.SHA256(), SizeBytes: c.SizeBytes(), Kept: at, Expires: expires}
 	for _, h := range c.Holders {
 		if h.Phase == placement.Ready && h.SHA256 == v.SHA256 && v.SHA256 != "" {
@@ -140,13 +141,14 @@ func presentVersion(c *placement.Chain, at placement.Revision, expires placement
 }
 
 func (s *state) endSavedAdoption(id placement.ChainID) {
-	for _, x := range s.unlisted.of(id) {
+	for _, x := range s.unlisted.ofChain(id) {
 		s.unlisted.delete(x)
 	}
 }
 
-// wasEmptyElsewhere reports whether all copies of a saved chain without content were in built-in stores,
-// which proves that they were empty, and no complete copy was on a node of the present cluster.
+// wasEmptyElsewhere reports whether a saved chain without content is known to have been empty, and had no
+// complete copy on a node of the present cluster. The chain is known to have been empty if all its holders
+// used the built-in store.
 func (s *state) wasEmptyElsewhere(c *placement.Chain, present *View) bool {
 	return len(c.Holders) > 0 && !slices.ContainsFunc(c.Holders, func(h placement.Holder) bool {
 		return !s.node(h.Node).EmptyReady() || h.Phase != placement.Pulling && present.Node(h.Node) != nil
@@ -158,10 +160,10 @@ func writtenSince(saved, present *placement.Chain) bool {
 	return present != nil && present.SHA256() != "" && present.SHA256() != saved.SHA256()
 }
 
-// deletedSince returns the index of the present version that the deletion of a saved chain has
-// left on disk, or -1.
-func deletedSince(saved *placement.Chain, present *View, from restoreKind) int {
-	return slices.IndexFunc(present.past.of(saved.ID).versions, func(v Version) bool {
+// deletedVersionIndex looks for a chain that was deleted after the snapshot. It returns the index of the
+// kept version with the chain's last content, or -1.
+func deletedVersionIndex(saved *placement.Chain, present *View, from restoreKind) int {
+	return slices.IndexFunc(present.versions.of(saved.ID).versions, func(v Version) bool {
 		return from == ownSnapshot && v.State == VersionDeleted && v.Data == "" &&
 			v.Kept >= saved.Revision && len(v.Copies) > 0
 	})
@@ -177,23 +179,23 @@ type RestorePlan struct {
 	Doubted   int // databases unknown to the present state: an operator must choose their primaries
 }
 
-// PlanRestore returns what restoring saved over present would do.
+// PlanRestore returns what a restore of the saved state would do to the present chains.
 func PlanRestore(saved, present *View) RestorePlan {
 	var plan RestorePlan
 	from := restoreKindOf(saved.ClusterID, saved.Lineage, present)
 	saved.Chains.Ascend("", func(id placement.ChainID, c *placement.Chain) bool {
-		switch is := present.Chain(id); {
-		case c.Spec.Pool != "", survivesRestore(is, &saved.View, &present.View):
-		case deletedData(saved.Replication(id), id, present) != nil && from == ownSnapshot:
+		switch current := present.Chain(id); {
+		case c.Spec.Pool != "", survivesRestore(current, &saved.View, &present.View):
+		case deletedDatabaseVersion(saved.Replication(id), id, present) != nil && from == ownSnapshot:
 			plan.Undeleted++
 		case c.Spec.Acks != nil && present.Replication(id) == nil:
 			plan.Doubted++
-		case deletedSince(c, present, from) >= 0:
+		case deletedVersionIndex(c, present, from) >= 0:
 			plan.Undeleted++
-		case writtenSince(c, is):
+		case writtenSince(c, current):
 			plan.Written++
-		case c.Content != nil && (is == nil || is.Content == nil) &&
-			len(present.unlisted.usable(id, present.tombstones)) == 0:
+		case c.Content != nil && (current == nil || current.Content == nil) &&
+			len(present.unlisted.usableCopies(id, present.tombstones)) == 0:
 			plan.Missing++
 		}
 		return true

@@ -29,9 +29,9 @@ func KeepPin(saved, present *placement.Spec) *placement.Spec {
 	return &spec
 }
 
-// keepHolds carries over the freeze, the repair pause, the pins, the holds of workers' names, and the ends of
+// carryOverHolds carries over the freeze, the repair pause, the pins, the holds of workers' names, and the ends of
 // maintenance and drains, each with the time that it has left.
-func (s *state) keepHolds(present *View) {
+func (s *state) carryOverHolds(present *View) {
 	shift := func(t placement.Time) placement.Time { // adjust for the jump in cluster time
 		if t == placement.Never {
 			return t
@@ -44,9 +44,9 @@ func (s *state) keepHolds(present *View) {
 			Reason: f.Reason, Actor: f.Actor, Since: shift(f.Since), Until: shift(f.Until),
 		}
 	}
-	s.pause = nil
+	s.repairPause = nil
 	if p := present.RepairPause; p != nil {
-		s.pause = &placement.RepairPause{Since: shift(p.Since), Until: shift(p.Until), Nodes: p.Nodes}
+		s.repairPause = &placement.RepairPause{Since: shift(p.Since), Until: shift(p.Until), Nodes: p.Nodes}
 	}
 	for _, old := range s.nodes.Values() {
 		n := *old
@@ -59,23 +59,23 @@ func (s *state) keepHolds(present *View) {
 		s.nodes.Set(n.ID, &n)
 	}
 	for _, old := range mapOf(s.pools.all).Values() {
-		if is := present.Pool(old.ID); is != nil && !is.Deleted {
+		if current := present.Pool(old.ID); current != nil && !current.Deleted {
 			p := *old
-			p.Holds = is.Holds
+			p.Holds = current.Holds
 			s.setPool(&p)
 		}
 	}
 	for _, old := range s.chains.Values() {
-		is := present.Chain(old.ID)
-		if is == nil {
+		current := present.Chain(old.ID)
+		if current == nil {
 			continue
 		}
-		spec := KeepPin(old.Spec, is.Spec)
-		if spec == old.Spec && shift(is.PinnedUntil) == old.PinnedUntil {
+		spec := KeepPin(old.Spec, current.Spec)
+		if spec == old.Spec && shift(current.PinnedUntil) == old.PinnedUntil {
 			continue
 		}
 		c := old.Clone()
-		c.PinnedUntil = shift(is.PinnedUntil)
+		c.PinnedUntil = shift(current.PinnedUntil)
 		if spec != old.Spec {
 			c.Spec = s.specs.intern(spec)
 			c.Generation = placement.Generation(s.nextRevision())

@@ -7,8 +7,8 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// After a recovery, disks may have versions that the state has never heard of, or has forgotten.
-// This file finds them in inventories, before any verdict can discard them (docs/internals/rules.md#s30).
+// After a recovery, disks may have versions that the state does not know (docs/internals/rules.md#s30).
+// This file finds them in inventories and keeps them, before they can be discarded as unlisted copies.
 
 // recoveries is what the state remembers of restores and recoveries.
 type recoveries struct {
@@ -31,146 +31,156 @@ type recoveries struct {
 	Earlier placement.Revision `cbor:"7,keyasint,omitempty"`
 }
 
-// awaits reports whether n may have files that the state does not know, because it has not listed its copies
+// awaitsInventory reports whether n may have files that the state does not know, because it has not listed its copies
 // since the last restore or recovery.
-func (r recoveries) awaits(n *placement.Node) bool { return n.Surveyed < r.Restored && !n.HasAdapter() }
+func (r recoveries) awaitsInventory(n *placement.Node) bool {
+	return n.Surveyed < r.Restored && !n.HasAdapter()
+}
 
-// versionGap is a range of a chain's versions that the state has lost track of: those newer than Order and
+// lostRange is a range of a chain's versions that the state has lost track of: those newer than Order and
 // Epoch, and made before the revision Before. A node that has sent no inventory since then may have such a
 // version.
-type versionGap struct {
+type lostRange struct {
 	Order  Order              `cbor:"1,keyasint,omitempty"`
 	Epoch  placement.Epoch    `cbor:"2,keyasint,omitempty"`
 	Before placement.Revision `cbor:"3,keyasint"`
 }
 
-// gapsMax is how many gaps a chain remembers.
-const gapsMax = 8
+// lostRangesMax limits how many ranges of lost versions a chain remembers.
+const lostRangesMax = 8
 
-func gapAfter(c VersionCopy, before placement.Revision) versionGap {
-	return versionGap{c.Order, c.Epoch, before}
+func rangeAfterCopy(c VersionCopy, before placement.Revision) lostRange {
+	return lostRange{c.Order, c.Epoch, before}
 }
 
-// contains reports whether a copy that n lists belongs to the gap.
-func (g versionGap) contains(n *placement.Node, c VersionCopy) bool {
+// contains reports whether a copy in the node's inventory falls in the range.
+func (g lostRange) contains(n *placement.Node, c VersionCopy) bool {
 	return n.Surveyed < g.Before && placement.Revision(c.Epoch) < g.Before && c.Order.version() < g.Before &&
 		c.newerThan(VersionCopy{Order: g.Order, Epoch: g.Epoch})
 }
 
-func (p *chainPast) inGap(n *placement.Node, c VersionCopy) bool {
-	return slices.ContainsFunc(p.gaps, func(g versionGap) bool { return g.contains(n, c) })
+func (p *versionHistory) inLostRange(n *placement.Node, c VersionCopy) bool {
+	return slices.ContainsFunc(p.lostRanges, func(g lostRange) bool { return g.contains(n, c) })
 }
 
-func (p *chainPast) addGap(g versionGap) {
-	p.gaps = append(p.gaps[max(0, len(p.gaps)+1-gapsMax):], g)
+func (p *versionHistory) addLostRange(g lostRange) {
+	p.lostRanges = append(p.lostRanges[max(0, len(p.lostRanges)+1-lostRangesMax):], g)
 }
 
-// lostAfter returns the range of versions that lost log entries may have added after the chain's current
+// lostRangeAfter returns the range of versions that lost log entries may have added after the chain's current
 // content. It returns false if the content, or the spec of an empty chain, is newer than the last such
 // loss.
-func (s *state) lostAfter(c *placement.Chain) (versionGap, bool) {
+func (s *state) lostRangeAfter(c *placement.Chain) (lostRange, bool) {
 	if c.Content == nil {
-		return versionGap{Before: s.past.Lost}, placement.Revision(c.Generation) < s.past.Lost
+		return lostRange{Before: s.versions.Lost}, placement.Revision(c.Generation) < s.versions.Lost
 	}
 	v := c.Content.Version
-	return versionGap{orderOfVersion(v), placement.Epoch(v), s.past.Lost}, v < s.past.Lost
+	return lostRange{orderOfVersion(v), placement.Epoch(v), s.versions.Lost}, v < s.versions.Lost
 }
 
-// openGap returns the range of unknown versions after the chain's current content. It returns true if no
-// client has written since they were lost, so that a version from this range should become current.
-func (s *state) openGap(p *chainPast, c *placement.Chain) (versionGap, bool) {
-	g, lost := s.lostAfter(c)
-	if n := len(p.gaps); n > 0 && p.autoChosen != 0 && (c.Content == nil || c.Content.Version == p.autoChosen) {
-		return versionGap{p.gaps[n-1].Order, p.gaps[n-1].Epoch, max(p.gaps[n-1].Before, s.past.Lost)}, true
+// rollForwardRange returns the range of lost versions after the chain's current content. The second result
+// is true if no client has written since the loss. A version found in this range should then become the
+// current content.
+func (s *state) rollForwardRange(p *versionHistory, c *placement.Chain) (lostRange, bool) {
+	g, lost := s.lostRangeAfter(c)
+	if n := len(p.lostRanges); n > 0 && p.autoChosenVersion != 0 &&
+		(c.Content == nil || c.Content.Version == p.autoChosenVersion) {
+		return lostRange{
+			p.lostRanges[n-1].Order, p.lostRanges[n-1].Epoch, max(p.lostRanges[n-1].Before, s.versions.Lost),
+		}, true
 	}
 	return g, lost
 }
 
-// refusedUpload is an upload whose commit was refused after disks had stored it. They are told to
-// delete it, but may miss that.
+// refusedUpload is an upload whose commit was refused after nodes had stored it. The nodes are told to
+// delete the upload, but may miss that order.
 type refusedUpload struct {
 	Base   placement.Revision `cbor:"1,keyasint,omitempty"`
 	SHA256 string             `cbor:"2,keyasint"`
 }
 
-// refusedMax is how many refused uploads a chain remembers.
-const refusedMax = 16
+// refusedUploadsMax is how many refused uploads a chain remembers.
+const refusedUploadsMax = 16
 
-// noteRefused remembers a refused upload, so that no recovery makes it the current content. It adds no
+// noteRefusedUpload remembers a refused upload, so that no recovery makes it the current content. It adds no
 // revision, because no reader waits for this change.
-func (t *tx) noteRefused(b *CommitContent) {
+func (t *tx) noteRefusedUpload(b *CommitContent) {
 	c, x := t.chain(b.Chain), refusedUpload{b.Base, b.SHA256}
 	stored := slices.ContainsFunc(b.Holders, func(h StoredCopy) bool { return t.keepsVersions(h.Node) })
 	if !stored || c == nil || !isSHA256(b.SHA256) || b.SHA256 == c.SHA256() {
 		return
 	}
-	if p := t.past.edit(b.Chain); !slices.Contains(p.refused, x) {
-		p.refused = append(p.refused[max(0, len(p.refused)+1-refusedMax):], x)
-		t.past.set(p)
+	if p := t.versions.cloneOf(b.Chain); !slices.Contains(p.refusedUploads, x) {
+		p.refusedUploads = append(p.refusedUploads[max(0, len(p.refusedUploads)+1-refusedUploadsMax):], x)
+		t.versions.set(p)
 	}
 }
 
-// noteCommit updates the chainPast of a chain whose content a client replaces.
-func (t *tx) noteCommit(old *placement.Chain, b *CommitContent, keep bool) {
-	_, known := t.past.byChain.Get(old.ID)
-	if _, lost := t.lostAfter(old); t.level < VersionsLevel || !known && !lost && !keep {
+// noteContentCommit updates the version history of a chain whose content a client replaces.
+func (t *tx) noteContentCommit(old *placement.Chain, b *CommitContent, keep bool) {
+	_, known := t.versions.byChain.Get(old.ID)
+	if _, lost := t.lostRangeAfter(old); t.level < VersionsLevel || !known && !lost && !keep {
 		return
 	}
-	p, live := t.past.edit(old.ID), t.liveView()
-	settled := old.Content != nil && live.LiveCount(old) >= old.Spec.Desired // so the holders have deleted what is superseded
-	p.refused = slices.DeleteFunc(p.refused, func(x refusedUpload) bool {
+	p, live := t.versions.cloneOf(old.ID), t.liveView()
+	// Once the chain has all its copies, the holders have deleted the uploads that its content supersedes.
+	settled := old.Content != nil && live.LiveCount(old) >= old.Spec.Desired
+	p.refusedUploads = slices.DeleteFunc(p.refusedUploads, func(x refusedUpload) bool {
 		return x == refusedUpload{b.Base, b.SHA256} || settled && x.Base < old.Content.Version
 	})
 	if t.level >= feature.Steady && old.Content != nil {
-		keep = keep || p.autoChosen == old.Content.Version // the client may not know that its chain has taken old data
+		// The client may not know that a recovery chose this content.
+		keep = keep || p.autoChosenVersion == old.Content.Version
 	}
-	visible := p.searchSince != 0 || keep
-	t.noteReplaced(p, old)
-	if _, lost := t.lostAfter(old); lost && t.level >= feature.Steady && old.Content != nil && live.LiveCount(old) == 0 {
-		p.addGap(versionGap{Before: t.past.Lost}) // the client could not read what it replaces, so an operator must decide
+	notify := p.searchSince != 0 || keep
+	t.noteContentReplaced(p, old)
+	if _, lost := t.lostRangeAfter(old); lost && t.level >= feature.Steady && old.Content != nil &&
+		live.LiveCount(old) == 0 {
+		// The client could not read the old content, so keep any that turns up.
+		p.addLostRange(lostRange{Before: t.versions.Lost})
 	}
 	if p.fencedToken = 0; keep {
 		t.keepContent(p, old, VersionReplaced)
 	}
-	if visible {
-		t.putPast(p)
+	if notify {
+		t.putVersionHistory(p)
 	} else {
-		t.past.set(p)
+		t.versions.set(p)
 	}
 }
 
-// noteReplaced records that a chain's content is replaced on purpose. Versions that are found later are
+// noteContentReplaced records that a chain's content is replaced on purpose. Versions that are found later are
 // shown to the operator, but no longer become current by themselves.
-func (t *tx) noteReplaced(p *chainPast, old *placement.Chain) {
-	if g, lost := t.lostAfter(old); lost {
-		p.addGap(g)
+func (t *tx) noteContentReplaced(p *versionHistory, old *placement.Chain) {
+	if g, lost := t.lostRangeAfter(old); lost {
+		p.addLostRange(g)
 	}
 	if p.searchSince != 0 {
-		t.endSearch(p, VersionCopy{})
+		t.endVersionSearch(p, VersionCopy{})
 	}
-	p.autoChosen = 0
+	p.autoChosenVersion = 0
 }
 
-// noteAdopted records which content a chain has adopted, and keeps the other contents with its id as
+// noteAdoptedContent records which content a chain has adopted, and keeps the other contents with its id as
 // versions. Unless an operator made the choice, a returning node with a newer version may still replace the
 // content.
-func (t *tx) noteAdopted(c *placement.Chain, adopted UnlistedCopy, byOperator bool) {
-	p := t.past.edit(c.ID)
+func (t *tx) noteAdoptedContent(c *placement.Chain, adopted UnlistedCopy, byOperator bool) {
+	p := t.versions.cloneOf(c.ID)
 	if adopted.Order == 0 || adopted.Foreign || c.Content == nil {
-		t.keepOrphans(p, adopted.SHA256)
+		t.keepUnlistedAsVersions(p, adopted.SHA256)
 		if t.level >= feature.Steady && c.Content != nil && !byOperator {
-			p.autoChosen = c.Content.Version
+			p.autoChosenVersion = c.Content.Version
 		}
-		t.past.set(p)
+		t.versions.set(p)
 		return
 	}
-	for _, s := range t.unlisted.usable(c.ID, t.tombstones) {
+	for _, s := range t.unlisted.usableCopies(c.ID, t.tombstones) {
 		if s.SHA256 != "" && s.SHA256 != adopted.SHA256 && !s.Foreign && t.keepsVersions(s.Node) {
 			v := Version{
 				State: VersionReplaced, SHA256: s.SHA256, SizeBytes: s.SizeBytes, Copies: []VersionCopy{s.versionCopy()},
 				Kept: t.rev, Expires: t.now.Add(t.config.DeleteGrace), Wall: t.batch.Wall,
 			}
-			if t.level >= feature.Unproven && !byOperator && t.nodeAlsoHas(adopted, s.SHA256) {
+			if t.level >= feature.Unproven && !byOperator && t.nodeAlsoHasContent(adopted, s.SHA256) {
 				v.State = VersionFound
 				v.Expires = placement.Never
 			}
@@ -178,30 +188,30 @@ func (t *tx) noteAdopted(c *placement.Chain, adopted UnlistedCopy, byOperator bo
 		}
 	}
 	if !byOperator {
-		p.addGap(gapAfter(adopted.versionCopy(), c.Content.Version))
-		p.autoChosen = c.Content.Version
+		p.addLostRange(rangeAfterCopy(adopted.versionCopy(), c.Content.Version))
+		p.autoChosenVersion = c.Content.Version
 	}
-	t.past.set(p) // no notification: the chain's own change wakes the nodes
+	t.versions.set(p) // no notification: the chain's own change wakes the nodes
 }
 
-// nodeAlsoHas reports whether the node of an adopted copy also has another content of the chain. A node deletes the old
-// content when it learns that an upload is committed. If it has both, the upload may have failed, and the other
-// content may be the last one that a client was promised.
-func (t *tx) nodeAlsoHas(adopted UnlistedCopy, sha string) bool {
-	return slices.ContainsFunc(t.unlisted.on(adopted.Node, adopted.Chain), func(s UnlistedCopy) bool {
+// nodeAlsoHasContent reports whether the node of an adopted copy also has another content of the chain. A
+// node deletes the old content when it learns that an upload is committed. If it has both, the upload may
+// have failed, and the other content may be the last one that a client was promised.
+func (t *tx) nodeAlsoHasContent(adopted UnlistedCopy, sha string) bool {
+	return slices.ContainsFunc(t.unlisted.onNode(adopted.Node, adopted.Chain), func(s UnlistedCopy) bool {
 		return s.SHA256 == sha && s.Epoch == adopted.Epoch
 	})
 }
 
-// survey looks in a node's inventory for copies that belong to kept versions, or must become kept versions,
+// findKeptVersions looks in a node's inventory for copies that belong to kept versions, or must become kept versions,
 // and records them. It returns the other copies.
-func (t *tx) survey(b *placement.Report, held []placement.ReportItem) []placement.ReportItem {
+func (t *tx) findKeptVersions(b *placement.Report, held []placement.ReportItem) []placement.ReportItem {
 	n := t.node(b.Node)
 	if t.level >= placement.KeptDataLevel && n.HasAdapter() {
-		return t.surveyData(b, held)
+		return t.findDatabaseVersions(b, held)
 	}
-	known := n.Surveyed >= max(t.past.Lost, t.minInventoryRev())
-	if !t.keepsVersions(b.Node) || (t.past.byChain.Len() == 0 && known) {
+	known := n.Surveyed >= max(t.versions.Lost, t.minInventoryRev())
+	if !t.keepsVersions(b.Node) || (t.versions.byChain.Len() == 0 && known) {
 		return held
 	}
 	var chains []placement.ChainID
@@ -210,18 +220,22 @@ func (t *tx) survey(b *placement.Report, held []placement.ReportItem) []placemen
 		chains = append(chains, item.Chain)
 		byChain[item.Chain] = append(byChain[item.Chain], item)
 	}
-	chains = append(chains, slices.DeleteFunc(t.past.chainsOn(b.Node), func(id placement.ChainID) bool { return !b.Covers(id) })...)
+	chains = append(chains, slices.DeleteFunc(t.versions.chainsOn(b.Node), func(id placement.ChainID) bool {
+		return !b.Covers(id)
+	})...)
 	slices.Sort(chains)
 	var rest []placement.ReportItem
 	for _, id := range slices.Compact(chains) {
-		rest = append(rest, t.surveyChain(b, n, id, byChain[id])...)
+		rest = append(rest, t.findChainVersions(b, n, id, byChain[id])...)
 	}
 	return rest
 }
 
-// surveyChain does the work of survey for the copies of one chain.
-func (t *tx) surveyChain(b *placement.Report, n *placement.Node, id placement.ChainID, items []placement.ReportItem) []placement.ReportItem {
-	p, c := t.past.edit(id), t.nonPoolChain(id)
+// findChainVersions does the work of findKeptVersions for the copies of one chain.
+func (t *tx) findChainVersions(
+	b *placement.Report, n *placement.Node, id placement.ChainID, items []placement.ReportItem,
+) []placement.ReportItem {
+	p, c := t.versions.cloneOf(id), t.nonPoolChain(id)
 	if c != nil && c.Spec.Acks != nil && t.level >= placement.KeptDataLevel {
 		c = nil // the copies are those of another chain with the same id
 	}
@@ -230,26 +244,26 @@ func (t *tx) surveyChain(b *placement.Report, n *placement.Node, id placement.Ch
 	}
 	changed := t.level >= feature.Steady && p.updateEpochs(n.ID, b.Revision, items)
 	gone := func(v *Version, at VersionCopy) bool { return v.Kept <= b.Revision && missing(v, at) }
-	changed = t.forgetCopies(p, gone) || changed
-	changed = t.searchAgain(p, n.ID) || changed
+	changed = t.forgetKeptCopies(p, gone) || changed
+	changed = t.forgetAutoKeptCopies(p, n.ID) || changed
 	var foreign []Version
 	for i := range items {
 		item := &items[i]
 		at := t.rankCopy(p, c, n, item)
-		switch k := p.index(item.SHA256); {
+		switch k := p.indexOfHash(item.SHA256); {
 		case item.SHA256 == "" || item.Epoch == 0:
 		case item.Foreign && t.level >= feature.Steady: // its epoch and version are another cluster's
 		case item.Foreign:
 			foreign = append(foreign, Version{State: VersionForeign, SHA256: item.SHA256, SizeBytes: item.SizeBytes, Copies: []VersionCopy{at}})
-		case k >= 0 && p.versions[k].indexOn(n.ID) >= 0:
-			if known := &p.versions[k].Copies[p.versions[k].indexOn(n.ID)]; p.searchSince != 0 && at.newerThan(*known) {
+		case k >= 0 && p.versions[k].copyIndexOn(n.ID) >= 0:
+			if known := &p.versions[k].Copies[p.versions[k].copyIndexOn(n.ID)]; p.searchSince != 0 && at.newerThan(*known) {
 				*known, changed = at, true // the same bytes were stored again
 			}
-		case c != nil && t.isCandidate(p, c, n, item):
-			t.keepFound(p, c, item, at, items)
+		case c != nil && t.isRecoveryCandidate(p, c, n, item):
+			t.keepFoundCopy(p, c, item, at, items)
 			changed = true
-		case c == nil && p.lastDeleted() >= 0 && k < 0 && p.inGap(n, at): // keep it with the deleted chain
-			expires := p.versions[p.lastDeleted()].Expires
+		case c == nil && p.lastDeletedIndex() >= 0 && k < 0 && p.inLostRange(n, at): // keep it with the deleted chain
+			expires := p.versions[p.lastDeletedIndex()].Expires
 			if t.level >= placement.KeptDataLevel {
 				expires = max(expires, t.now.Add(t.config.DeleteGrace))
 			}
@@ -258,12 +272,12 @@ func (t *tx) surveyChain(b *placement.Report, n *placement.Node, id placement.Ch
 				Kept: t.rev, Expires: expires, Wall: t.batch.Wall,
 			})
 			changed = true
-		case k >= 0 && t.belongsTo(&p.versions[k], c, item) && !t.hasVerdict(n.ID, item, CopyDiscard):
+		case k >= 0 && t.belongsToVersion(&p.versions[k], c, item) && !t.hasVerdict(n.ID, item, CopyDiscard):
 			p.versions[k].Copies, changed = append(p.versions[k].Copies, at), true
 		case t.mustKeepAsVersion(p, c, n, item, items):
-			t.keepUnknown(p, item.SHA256, item.SizeBytes, at)
+			t.keepCopyAsVersion(p, item.SHA256, item.SizeBytes, at)
 			if k < 0 && t.mustNotExpire(p, c, n, at) {
-				found := &p.versions[p.index(item.SHA256)]
+				found := &p.versions[p.indexOfHash(item.SHA256)]
 				found.State = VersionFound
 				found.Expires = placement.Never
 			}
@@ -271,44 +285,45 @@ func (t *tx) surveyChain(b *placement.Report, n *placement.Node, id placement.Ch
 		}
 	}
 	if c != nil && p.searchSince == 0 && t.rollForward(p, c, n, foreign) {
-		// The node may have deleted what is replaced.
-		t.forgetCopies(p, func(v *Version, at VersionCopy) bool { return v.SHA256 == c.SHA256() && missing(v, at) })
-		t.keepReported(p, c, n.ID, items)
+		// Forget the node's kept copy of the replaced content if the inventory shows that it is gone.
+		t.forgetKeptCopies(p, func(v *Version, at VersionCopy) bool { return v.SHA256 == c.SHA256() && missing(v, at) })
+		t.keepReplacedCopies(p, c, n.ID, items)
 		changed = true
 	}
 	if changed {
-		t.putPast(p)
+		t.putVersionHistory(p)
 	}
-	kept, current := t.past.appendKept(nil, n.ID, id), t.nonPoolChain(id)
+	kept, current := t.versions.appendKept(nil, n.ID, id), t.nonPoolChain(id)
 	return slices.DeleteFunc(items, func(x placement.ReportItem) bool {
 		return !x.Foreign && slices.Contains(kept, placement.Kept{Chain: id, Epoch: x.Epoch, SHA256: x.SHA256}) &&
 			(current == nil || x.SHA256 != current.SHA256())
 	})
 }
 
-// belongsTo reports whether a reported copy with a kept version's hash belongs to that version, and not to
+// belongsToVersion reports whether a reported copy with a kept version's hash belongs to that version, and not to
 // the chain's current content, which may have the same hash. c may be nil.
-func (t *tx) belongsTo(v *Version, c *placement.Chain, item *placement.ReportItem) bool {
+func (t *tx) belongsToVersion(v *Version, c *placement.Chain, item *placement.ReportItem) bool {
 	replaced := t.level >= feature.Steady && (c == nil || c.SHA256() != item.SHA256)
 	return replaced || placement.Revision(item.Epoch) <= v.Kept
 }
 
 // rankCopy returns a reported copy with its [Order] among the chain's versions. c may be nil.
 //
-// A chain's first upload replaces no version, and so would rank as the oldest. But lost log entries may
-// have deleted the chain and created it again, so such an upload is ranked by its epoch. During a search,
-// and below feature level 14, this happens only if the epoch is later than a known content that no client
-// has replaced since.
-func (t *tx) rankCopy(p *chainPast, c *placement.Chain, n *placement.Node, item *placement.ReportItem) VersionCopy {
+// A chain's first upload replaces no version, and so would rank as the oldest. But it may be the newest, if
+// lost log entries deleted the chain and created it again. Where that is possible, the upload is ranked by
+// its epoch instead.
+func (t *tx) rankCopy(
+	p *versionHistory, c *placement.Chain, n *placement.Node, item *placement.ReportItem,
+) VersionCopy {
 	at := VersionCopy{n.ID, item.Epoch, orderOf(item)}
 	if t.level < feature.KeptData || c == nil || !item.Staged || item.Version != 0 {
 		return at
 	}
-	g, open := t.openGap(p, c)
+	g, open := t.rollForwardRange(p, c)
 	assigned := placement.Revision(item.Epoch)
-	lost := t.level >= feature.Unheard && p.searchSince == 0 && max(assigned, n.Surveyed) < t.past.Lost
+	lost := t.level >= feature.Unheard && p.searchSince == 0 && max(assigned, n.Surveyed) < t.versions.Lost
 	if known := g.Order.version(); lost || (open && known != 0 && known < assigned && assigned < g.Before) {
-		at.Order = firstUpload(item.Epoch)
+		at.Order = firstUploadOrder(item.Epoch)
 	}
 	return at
 }
@@ -319,27 +334,29 @@ func (t *tx) hasVerdict(node placement.NodeID, item *placement.ReportItem, verdi
 	return ok && s.Verdict == verdict
 }
 
-// isCandidate reports whether a reported copy is a version that the chain may need for a recovery. During a
+// isRecoveryCandidate reports whether a reported copy is a version that the chain may need for a recovery. During a
 // search, any version is. Otherwise the version must be in a range that the state has lost track of.
-func (t *tx) isCandidate(p *chainPast, c *placement.Chain, n *placement.Node, item *placement.ReportItem) bool {
-	if (UnlistedCopy{Chain: c.ID, Epoch: item.Epoch}).isDeleted(t.tombstones) {
+func (t *tx) isRecoveryCandidate(
+	p *versionHistory, c *placement.Chain, n *placement.Node, item *placement.ReportItem,
+) bool {
+	if (UnlistedCopy{Chain: c.ID, Epoch: item.Epoch}).isOfDeletedChain(t.tombstones) {
 		return false
 	}
 	if p.searchSince != 0 {
 		return true
 	}
 	at := t.rankCopy(p, c, n, item)
-	g, open := t.openGap(p, c)
-	return item.SHA256 != c.SHA256() && (open && g.contains(n, at) || p.inGap(n, at))
+	g, open := t.rollForwardRange(p, c)
+	return item.SHA256 != c.SHA256() && (open && g.contains(n, at) || p.inLostRange(n, at))
 }
 
-// keepFound keeps a copy that a recovery has found. The argument all lists the chain's copies on the same
+// keepFoundCopy keeps a copy that a recovery has found. The argument all lists the chain's copies on the same
 // node.
-func (t *tx) keepFound(
-	p *chainPast, c *placement.Chain, item *placement.ReportItem, at VersionCopy, all []placement.ReportItem,
+func (t *tx) keepFoundCopy(
+	p *versionHistory, c *placement.Chain, item *placement.ReportItem, at VersionCopy, all []placement.ReportItem,
 ) {
 	uncommitted := t.isUncommitted(p, c, item, at, all)
-	i := p.index(item.SHA256)
+	i := p.indexOfHash(item.SHA256)
 	if i < 0 {
 		i = len(p.versions)
 		p.versions = append(p.versions, Version{State: VersionUncommitted, SHA256: item.SHA256, SizeBytes: item.SizeBytes, Wall: t.batch.Wall})
@@ -361,21 +378,22 @@ func (t *tx) keepFound(
 // isUncommitted reports whether the log shows that a copy is an upload that never became the content
 // of c: its commit was refused, or the log is complete and has none.
 func (t *tx) isUncommitted(
-	p *chainPast, c *placement.Chain, item *placement.ReportItem, at VersionCopy, all []placement.ReportItem,
+	p *versionHistory, c *placement.Chain, item *placement.ReportItem, at VersionCopy, all []placement.ReportItem,
 ) bool {
 	h := c.Holder(at.Node)
-	_, lost := t.lostAfter(c)
+	_, lost := t.lostRangeAfter(c)
 	switch {
 	case !item.Staged || item.SHA256 == c.SHA256() || slices.ContainsFunc(c.Holders, func(x placement.Holder) bool { return x.SHA256 == item.SHA256 }):
 		return false
-	case slices.Contains(p.refused, refusedUpload{item.Version, item.SHA256}):
+	case slices.Contains(p.refusedUploads, refusedUpload{item.Version, item.SHA256}):
 		return true
 	case p.searchSince == 0 || lost:
 		return false
 	case item.Version >= c.Content.Version:
 		return true
 	}
-	// A commit confirms the copy on each disk that has stored it.
+	// A commit would have updated the holder's hash. So an upload that is newer than the holder's recorded
+	// content was never committed.
 	return h != nil && slices.ContainsFunc(all, func(x placement.ReportItem) bool {
 		return x.SHA256 == h.SHA256 && at.newerThan(VersionCopy{at.Node, x.Epoch, orderOf(&x)})
 	})
@@ -384,19 +402,19 @@ func (t *tx) isUncommitted(
 // rollForward makes the newest found version the chain's content, if no client has written the chain since
 // the state lost track of it. It reports whether it did. foreign lists the node's copies that another
 // cluster made; they are candidates while such a cluster's snapshot is being restored.
-func (t *tx) rollForward(p *chainPast, old *placement.Chain, n *placement.Node, foreign []Version) bool {
-	g, open := t.openGap(p, old)
+func (t *tx) rollForward(p *versionHistory, old *placement.Chain, n *placement.Node, foreign []Version) bool {
+	g, open := t.rollForwardRange(p, old)
 	if !open || t.needsOperator(old) {
 		return false
 	}
 	intact := slices.ContainsFunc(old.Holders, func(h placement.Holder) bool { return h.Phase == placement.Ready && h.SHA256 == old.SHA256() })
-	if t.past.Imported != t.past.Lost || t.guard == nil && intact {
+	if t.versions.Imported != t.versions.Lost || t.restoreGuard == nil && intact {
 		foreign = nil
 	}
 	found := slices.DeleteFunc(slices.Concat(p.versions, foreign), func(v Version) bool {
 		return v.State != VersionFound && v.State != VersionForeign || v.SHA256 == old.SHA256() ||
 			slices.ContainsFunc(v.Copies, func(c VersionCopy) bool {
-				return c.Order.isUpload() && slices.Contains(p.refused, refusedUpload{c.Order.version(), v.SHA256})
+				return c.Order.isUpload() && slices.Contains(p.refusedUploads, refusedUpload{c.Order.version(), v.SHA256})
 			}) ||
 			!slices.ContainsFunc(v.Copies, func(c VersionCopy) bool { return g.contains(n, c) })
 	})
@@ -409,15 +427,16 @@ func (t *tx) rollForward(p *chainPast, old *placement.Chain, n *placement.Node, 
 			t.startExpiry(&p.versions[k])
 		}
 	}
-	from := found[i].latest()
-	p.addGap(gapAfter(from, g.Before))
+	from := found[i].newestCopy()
+	p.addLostRange(rangeAfterCopy(from, g.Before))
 	// Any true successor of an upload is also newer than the upload's epoch. A version between the upload's
 	// base version and its epoch comes from a diverged history, so only an operator may choose it.
-	if t.level >= feature.Steady && from.Order.isUpload() && from.Order < firstUpload(from.Epoch) {
-		from.Order = firstUpload(from.Epoch)
-		p.addGap(gapAfter(from, g.Before))
+	if t.level >= feature.Steady && from.Order.isUpload() && from.Order < firstUploadOrder(from.Epoch) {
+		from.Order = firstUploadOrder(from.Epoch)
+		p.addLostRange(rangeAfterCopy(from, g.Before))
 	}
-	t.recoverTo(p, old, found[i], "go-forward", "node "+string(n.ID)+" has a newer version than the recovered state knew")
+	t.recoverToVersion(p, old, found[i], "go-forward",
+		"node "+string(n.ID)+" has a newer version than the recovered state knew")
 	return true
 }
 
@@ -425,13 +444,13 @@ func (t *tx) rollForward(p *chainPast, old *placement.Chain, n *placement.Node, 
 // runner has a copy, because runners do not keep replaced content.
 func (t *tx) needsOperator(c *placement.Chain) bool {
 	held := func(h placement.Holder) bool { return t.node(h.Node).HasRunner() }
-	unlisted := func(s UnlistedCopy) bool { return !s.isUnproven() && t.node(s.Node).HasRunner() }
+	unlisted := func(s UnlistedCopy) bool { return !s.isForeignOrDoubted() && t.node(s.Node).HasRunner() }
 	return t.level >= feature.Steady &&
-		(slices.ContainsFunc(c.Holders, held) || slices.ContainsFunc(t.unlisted.of(c.ID), unlisted))
+		(slices.ContainsFunc(c.Holders, held) || slices.ContainsFunc(t.unlisted.ofChain(c.ID), unlisted))
 }
 
-// latest returns the newest copy of v.
-func (v *Version) latest() VersionCopy {
+// newestCopy returns the newest copy of v.
+func (v *Version) newestCopy() VersionCopy {
 	last := v.Copies[0]
 	for _, c := range v.Copies {
 		if c.newerThan(last) {
@@ -441,8 +460,8 @@ func (v *Version) latest() VersionCopy {
 	return last
 }
 
-// markSurveyed records that a node has listed all copies that it had at a revision.
-func (t *tx) markSurveyed(b *placement.Report) {
+// noteInventoryRevision records that a node has listed all copies that it had at a revision.
+func (t *tx) noteInventoryRevision(b *placement.Report) {
 	old := t.node(b.Node)
 	runner := t.level >= placement.KeptDataLevel && old.HasRunner() && old.Surveyed < t.minInventoryRev()
 	at := b.Revision
@@ -454,30 +473,30 @@ func (t *tx) markSurveyed(b *placement.Report) {
 	}
 	n := *old
 	n.Surveyed = min(at, t.rev)
-	if old.Surveyed < max(t.past.Survey, t.past.Restored) {
-		t.putNode(&n) // its tasks change
+	if old.Surveyed < max(t.versions.Survey, t.versions.Restored) {
+		t.putNode(&n) // wake the node, because its tasks change
 	} else {
 		t.nodes.Set(n.ID, &n)
 	}
 }
 
-// Imported returns the first revision after the last restore of another cluster's snapshot, or 0.
-// Older decisions and acts exist only in the state.
-func (v *View) Imported() placement.Revision { return v.past.Imported }
+// Imported returns the first revision after the last restore of another cluster's snapshot, or 0. Older
+// decisions and audit records exist only in the state, not in the history on disk.
+func (v *View) Imported() placement.Revision { return v.versions.Imported }
 
 // Surveyed reports whether the node has sent an inventory since log entries were last lost. Until then the
 // node must store no upload, because a new upload could be mistaken for one whose commit was lost.
 func (v *View) Surveyed(node placement.NodeID) bool {
 	n := v.Node(node)
-	return n != nil && n.Surveyed >= v.past.Lost
+	return n != nil && n.Surveyed >= v.versions.Lost
 }
 
 // Awaited reports whether the node still owes an inventory after a restore or recovery. Until the inventory
 // arrives, the node's tasks delete nothing. Afterwards, any of its tasks may change.
 func (v *View) Awaited(node placement.NodeID) bool {
-	if v.past.Restored == 0 {
+	if v.versions.Restored == 0 {
 		return false
 	}
 	n := v.Node(node)
-	return n != nil && v.past.awaits(n)
+	return n != nil && v.versions.awaitsInventory(n)
 }

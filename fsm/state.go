@@ -24,36 +24,36 @@ const (
 type state struct {
 	clusterID, name, lineage string
 
-	level        int
-	rev          placement.Revision
-	index        uint64
-	term         uint64
-	now          placement.Time
-	config       placement.Config
-	configGen    placement.Generation
-	heartbeat    placement.Heartbeat
-	freeze       *placement.Freeze
-	pause        *placement.RepairPause
-	guard        []placement.NodeID // nodes whose inventory the restore guard waits for; nil = no guard
-	forced       []placement.Forced
-	assigned     uint64             // how many missing copies have been assigned, from feature level 13 on
-	lastSweep    placement.Time     // the last second of cluster time in which sweep ran
-	changesSince placement.Revision // changes holds every change after this revision
+	level          int
+	rev            placement.Revision
+	index          uint64
+	term           uint64
+	now            placement.Time
+	config         placement.Config
+	configGen      placement.Generation
+	heartbeat      placement.Heartbeat
+	freeze         *placement.Freeze
+	repairPause    *placement.RepairPause
+	restoreGuard   []placement.NodeID // nodes whose inventory the restore guard waits for; nil = no guard
+	forcedMoves    []placement.Forced
+	assignedCopies uint64             // how many missing copies have been assigned, from feature level 13 on
+	lastSweep      placement.Time     // the last second of cluster time in which sweepExpired ran
+	changesSince   placement.Revision // changes holds every change after this revision
 
-	chains     *btree.Map[placement.ChainID, *placement.Chain]
-	nodes      *btree.Map[placement.NodeID, *placement.Node]
-	decisions  ring[placement.Record]
-	acts       ring[Act] // the audit log; feature level 3
-	actBytes   int
-	unlisted   unlistedCopies
-	tombstones *btree.Map[placement.ChainID, Tombstone]
-	requests   *btree.Map[string, *request]
-	owners     ownerTable   // since feature level 4
-	loads      loadTables   // since feature level 4
-	past       pastTable    // kept versions of chains; feature level 6
-	pools      poolTable    // since feature level 10
-	churn      churnBuckets // the moves of the last hour; feature level 13
-	flows      []Flow       // level 14; immutable
+	chains        *btree.Map[placement.ChainID, *placement.Chain]
+	nodes         *btree.Map[placement.NodeID, *placement.Node]
+	decisions     ring[placement.Record]
+	auditLog      ring[Act] // the audit log; feature level 3
+	auditLogBytes int
+	unlisted      unlistedCopies
+	tombstones    *btree.Map[placement.ChainID, Tombstone]
+	requests      *btree.Map[string, *cachedAnswer]
+	owners        ownerTable   // since feature level 4
+	loads         loadTables   // since feature level 4
+	versions      versionTable // kept versions of chains; feature level 6
+	pools         poolTable    // since feature level 10
+	churn         churnBuckets // the moves of the last hour; feature level 13
+	scoreFlows    []Flow       // level 14; immutable
 
 	scores []*placement.ScoreTable // level 13; views share the slice, so it is replaced instead of changed
 
@@ -67,7 +67,7 @@ type state struct {
 	reqBytes          int64
 	chainMemory       int64 // of chains, pools, workers and scores; see memoryOfChain
 	openMoves         placement.OpenMoves
-	deadlines         *btree.BTreeG[moveDeadline] // of pulling moves; a Fork starts with an empty index
+	moveDeadlines     *btree.BTreeG[moveDeadline] // of pulling moves; a Fork starts with an empty index
 	timersUntil       placement.Time              // upper bound of all cooldowns, backoffs and quarantines of chains
 	entry             *Entry                      // what the current log entry has changed; nil without Machine.Follow
 }
@@ -79,13 +79,13 @@ func newState() *state {
 		nodes:             new(btree.Map[placement.NodeID, *placement.Node]),
 		unlisted:          newUnlistedCopies(),
 		tombstones:        new(btree.Map[placement.ChainID, Tombstone]),
-		requests:          new(btree.Map[string, *request]),
+		requests:          new(btree.Map[string, *cachedAnswer]),
 		owners:            newOwnerTable(),
 		loads:             loadTables{latest: newLoadTable(), average: newLoadTable()},
-		past:              newPastTable(),
+		versions:          newVersionTable(),
 		pools:             newPoolTable(),
 		byNode:            nodeIndex{nodes: new(btree.Map[placement.NodeID, *nodeEntry])},
-		deadlines:         newDeadlines(),
+		moveDeadlines:     newDeadlines(),
 		requestExpiries:   new(btree.Map[string, string]),
 		tombstoneExpiries: new(btree.Map[string, placement.ChainID]),
 	}
@@ -95,15 +95,15 @@ func newState() *state {
 func (s *state) immutableView() *View {
 	v := &View{
 		View:      s.liveView(),
-		decisions: s.decisions, acts: s.acts, changes: s.changes, unlisted: s.unlisted.copy(),
-		tombstones: s.tombstones.Copy(), requests: s.requests.Copy(), past: s.past.copy(),
-		changesSince: s.changesSince, timersUntil: s.timersUntil, chainMemory: s.chainMemory, next: make(chan struct{}),
+		decisions: s.decisions, auditLog: s.auditLog, changes: s.changes, unlisted: s.unlisted.copy(),
+		tombstones: s.tombstones.Copy(), requests: s.requests.Copy(), versions: s.versions.copy(),
+		changesSince: s.changesSince, timersUntil: s.timersUntil, chainMemory: s.chainMemory, superseded: make(chan struct{}),
 	}
 	v.churn = s.churn
-	v.flows = s.flows
+	v.scoreFlows = s.scoreFlows
 	v.Chains, v.Nodes = s.chains.Copy(), s.nodes.Copy()
 	on := s.byNode.snapshot()
-	v.Usages, v.Held, v.Uses = usageTable{on}, heldTable{on}, usesTable{on.nodes}
+	v.Usages, v.Held, v.Uses = usageTable{on}, chainsByNodeTable{on}, resourceUseTable{on.nodes}
 	s.owners.copyTo(&v.View)
 	s.loads.copyTo(&v.View)
 	s.pools.copyTo(v)
@@ -116,13 +116,15 @@ func (s *state) liveView() placement.View {
 	return placement.View{
 		ClusterID: s.clusterID, ClusterName: s.name, Lineage: s.lineage, FeatureLevel: s.level,
 		Revision: s.rev, Index: s.index, Term: s.term, Now: s.now,
-		Config: s.config, ConfigGeneration: s.configGen, Heartbeat: s.heartbeat, Freeze: s.freeze, RepairPause: s.pause,
-		RestoreGuard: s.guard, Forced: s.forced, OpenMoves: s.openMoves, Assigned: s.assigned,
-		Chains: s.chains, Nodes: s.nodes, Usages: usageTable{s.byNode}, Held: heldTable{s.byNode},
-		Uses:   usesTable{s.byNode.nodes},
-		Owners: s.owners.all, Leases: s.owners.leases, LeaseMax: s.owners.ttlMax, LeasesStretched: s.owners.stretched,
-		Pools: s.pools.all, Workers: s.pools.workers, PoolsHeld: s.pools.held, FormerPoolChains: s.pools.former,
-		Members: membersTable{s.pools.members}, Scores: s.scores,
+		Config: s.config, ConfigGeneration: s.configGen, Heartbeat: s.heartbeat, Freeze: s.freeze, RepairPause: s.repairPause,
+		RestoreGuard: s.restoreGuard, Forced: s.forcedMoves, OpenMoves: s.openMoves, Assigned: s.assignedCopies,
+		Chains: s.chains, Nodes: s.nodes, Usages: usageTable{s.byNode}, Held: chainsByNodeTable{s.byNode},
+		Uses:   resourceUseTable{s.byNode.nodes},
+		Owners: s.owners.all, Leases: s.owners.leases, LeaseMax: s.owners.leaseTTLMax,
+		LeasesStretched: s.owners.leasesStretched,
+		Pools:           s.pools.all, Workers: s.pools.workers, PoolsHeld: s.pools.grantsSuspended,
+		FormerPoolChains: s.pools.formerChains,
+		Members:          membersTable{s.pools.members}, Scores: s.scores,
 	}
 }
 
@@ -159,7 +161,7 @@ func (s *state) setChain(c *placement.Chain) {
 	}
 	old, _ := s.chains.Set(c.ID, c)
 	if old == nil {
-		s.addMember(c)
+		s.addChainToPool(c)
 	}
 	s.entry.noteChain(c.ID, old, c)
 	s.reindexChain(old, c)
@@ -172,7 +174,7 @@ func (s *state) removeChain(c *placement.Chain) {
 	s.reindexChain(c, nil)
 	s.loads.updateChain(c, nil, nil)
 	s.chains.Delete(c.ID)
-	s.dropMember(c)
+	s.removeChainFromPool(c)
 	s.entry.noteChain(c.ID, c, nil)
 	s.noteChange(Change{Revision: s.nextRevision(), Kind: ChangeChain, ID: string(c.ID), Deleted: true, Pool: c.Spec.Pool})
 }
@@ -181,7 +183,7 @@ func (s *state) removeChain(c *placement.Chain) {
 func (s *state) putNode(n *placement.Node) {
 	n.Revision = s.nextRevision()
 	old, _ := s.nodes.Set(n.ID, n)
-	s.nodeCounts.replace(old, n)
+	s.nodeCounts.replaceNode(old, n)
 	s.entry.noteNode(n.ID, old, n, n.Revision)
 	s.noteChange(Change{Revision: n.Revision, Kind: ChangeNode, ID: string(n.ID)})
 }

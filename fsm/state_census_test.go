@@ -50,7 +50,7 @@ func TestCensusAgreesWithAScan(t *testing.T) {
 }
 
 func tell(c *census) string {
-	return fmt.Sprint(c.byInstance, c.members, c.quarantined, c.pausedDown, c.recentlyUnreachable())
+	return fmt.Sprint(c.byInstance, c.members, c.quarantined, c.pauseNodesDown, c.recentlyUnreachable())
 }
 
 func scan(v *View) string {

@@ -10,10 +10,10 @@ import (
 
 // Apply depends on these constants, so a change needs a new feature level.
 const (
-	churnWindow = time.Hour
-	churnStep   = 5 * time.Minute // the length of a bucket
-	// If the rebalancer moves a copy again within repeatWindow, the earlier move has gained little.
-	repeatWindow = 6 * time.Hour
+	churnWindow       = time.Hour
+	churnBucketLength = 5 * time.Minute // the length of a bucket
+	// If the rebalancer moves a copy again within repeatMoveWindow, the earlier move has gained little.
+	repeatMoveWindow = 6 * time.Hour
 	// churnBytesMax keeps a sum of bytes from overflowing, and small enough for JSON readers that use float64.
 	churnBytesMax = 1<<53 - 1
 )
@@ -27,7 +27,7 @@ type Churn struct {
 	// second time in six hours, without an operator's change or a new node to explain it.
 	Balance  int
 	Repeated int
-	Example  placement.ChainID // of the last repeated move; the chain may be deleted by now
+	Example  placement.ChainID // the chain of the last repeated move; it may be deleted by now
 }
 
 // Churn returns the moves of the hour before now. They are counted in steps of five minutes, so a move
@@ -47,7 +47,7 @@ func (v *View) Churn(now placement.Time) (sum Churn, ok bool) {
 	return sum, v.FeatureLevel >= feature.Steady
 }
 
-// churnBucket is the [Churn] of one churnStep. It is also the record in a snapshot.
+// churnBucket is the [Churn] of one churnBucketLength. It is also the record in a snapshot.
 type churnBucket struct {
 	Start    placement.Time    `cbor:"1,keyasint"`
 	Moves    int               `cbor:"2,keyasint,omitempty"`
@@ -69,9 +69,9 @@ func (all churnBuckets) recent(now placement.Time) churnBuckets {
 	return all
 }
 
-// writableBucket returns the bucket of the present time, and removes the expired ones.
-func (s *state) writableBucket() *churnBucket {
-	start := s.now - s.now%placement.Time(churnStep)
+// writableChurnBucket returns the bucket of the present time, and removes the expired ones.
+func (s *state) writableChurnBucket() *churnBucket {
+	start := s.now - s.now%placement.Time(churnBucketLength)
 	s.churn = slices.Clone(s.churn.recent(s.now))
 	if len(s.churn) == 0 || s.churn[len(s.churn)-1].Start != start {
 		s.churn = append(s.churn, churnBucket{Start: start})
@@ -79,24 +79,24 @@ func (s *state) writableBucket() *churnBucket {
 	return &s.churn[len(s.churn)-1]
 }
 
-// countCompleted counts a move of c that has just completed, unless it is a repair.
-func (s *state) countCompleted(c *placement.Chain, m *placement.Move) {
+// countCompletedMove counts a move of c that has just completed, unless it is a repair.
+func (s *state) countCompletedMove(c *placement.Chain, m *placement.Move) {
 	if s.level < feature.Steady || m.From == "" {
 		return
 	}
 	v := s.liveView()
-	b := s.writableBucket()
+	b := s.writableChurnBucket()
 	b.Moves++
 	b.Bytes = min(b.Bytes+v.SizeOf(c), churnBytesMax)
 }
 
-// countOpened counts a move that the rebalancer opens. It must be called before startCooldown, which
+// countOpenedMove counts a move that the rebalancer opens. It must be called before startCooldown, which
 // changes the return bans.
-func (s *state) countOpened(c *placement.Chain, d *placement.Decision) {
+func (s *state) countOpenedMove(c *placement.Chain, d *placement.Decision) {
 	if s.level < feature.Steady || d.Cause != placement.CauseBalance {
 		return
 	}
-	b := s.writableBucket()
+	b := s.writableChurnBucket()
 	b.Balance++
 	if s.isRepeatedMove(c, s.node(d.From), s.node(d.To)) {
 		b.Repeated++
@@ -113,6 +113,6 @@ func (s *state) countOpened(c *placement.Chain, d *placement.Decision) {
 func (s *state) isRepeatedMove(c *placement.Chain, from, to *placement.Node) bool {
 	changed := max(from.OperatorChangedAt, to.OperatorChangedAt, to.Since)
 	return slices.ContainsFunc(c.ReturnBans, func(b placement.ReturnBan) bool {
-		return b.Copy == from.ID && b.At >= changed && s.now.Sub(b.At) < repeatWindow
+		return b.Copy == from.ID && b.At >= changed && s.now.Sub(b.At) < repeatMoveWindow
 	})
 }

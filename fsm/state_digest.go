@@ -24,26 +24,26 @@ func (v *View) Digest() ([sha256.Size]byte, error) {
 // builds may therefore have different texts.
 func (v *View) withoutExplanations() *View {
 	bare := *v
-	bare.Chains = bareChains{v.Chains}
+	bare.Chains = chainsWithoutErrors{v.Chains}
 	bare.decisions = editedCopy(&v.decisions, func(r *placement.Record) { r.Decision.Reason.Detail = "" })
-	bare.acts = editedCopy(&v.acts, func(a *Act) { a.Before, a.After = "", "" })
+	bare.auditLog = editedCopy(&v.auditLog, func(a *Act) { a.Before, a.After = "", "" })
 	bare.requests = forkTree(v.requests)
-	v.requests.Scan(func(key string, r *request) bool {
+	v.requests.Scan(func(key string, r *cachedAnswer) bool {
 		if a := &r.answer; a.Detail != "" || a.Chain != nil && a.Chain.Quarantine != nil {
-			bare.requests.Set(key, bareRequest(*r))
+			bare.requests.Set(key, requestWithoutTexts(*r))
 		}
 		return true
 	})
 	return &bare
 }
 
-// bareChains wraps a table of chains, and blanks the error text of each quarantine.
-type bareChains struct {
+// chainsWithoutErrors wraps a table of chains, and blanks the error text of each quarantine.
+type chainsWithoutErrors struct {
 	placement.Table[placement.ChainID, *placement.Chain]
 }
 
 // Ascend implements placement.Table.
-func (t bareChains) Ascend(from placement.ChainID, visit func(placement.ChainID, *placement.Chain) bool) {
+func (t chainsWithoutErrors) Ascend(from placement.ChainID, visit func(placement.ChainID, *placement.Chain) bool) {
 	t.Table.Ascend(from, func(id placement.ChainID, c *placement.Chain) bool {
 		if c.Quarantine != nil {
 			c = new(*c)
@@ -54,7 +54,7 @@ func (t bareChains) Ascend(from placement.ChainID, visit func(placement.ChainID,
 	})
 }
 
-func bareRequest(r request) *request {
+func requestWithoutTexts(r cachedAnswer) *cachedAnswer {
 	r.answer.Detail = ""
 	if c := r.answer.Chain; c != nil && c.Quarantine != nil {
 		c = new(*c)

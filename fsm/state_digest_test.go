@@ -50,7 +50,7 @@ func TestDigestIgnoresWording(t *testing.T) {
 		"refusal": func(s *state) { r, _ := s.requests.Get("key-1"); r.answer.Detail = "other words" },
 		"answer":  func(s *state) { r, _ := s.requests.Get("quarantined"); r.answer.Chain.Quarantine.Error = "other words" },
 		"history": func(s *state) { s.decisions.at(0).value.Decision.Reason.Detail = "other words" },
-		"act":     func(s *state) { s.acts.at(0).value.After = `{"other":"words"}` },
+		"act":     func(s *state) { s.auditLog.at(0).value.After = `{"other":"words"}` },
 		"chain":   func(s *state) { s.chain("failing").Quarantine.Error = "other words" },
 	} {
 		s, err := readSnapshot(bytes.NewReader(saved), 0)
@@ -107,7 +107,7 @@ func withOtherNumber(t *testing.T, kind recordKind, body []byte) []byte {
 	if kind == recChains {
 		fields[5].([]byte)[1] ^= 1 // the generation of the first chain
 	}
-	if kind == recPast {
+	if kind == recVersionHistory {
 		fields[7] = uint64(1) // it may have no number: fence an owner
 	}
 	out, err := cborModes.enc.Marshal(fields)

@@ -40,7 +40,7 @@ func (d *disks) wantSafe(n placement.NodeID, write int) {
 	if d.erases(n, write, d.held[n]...) {
 		d.Fatalf("node %s erases write %d", n, write)
 	}
-	listed := func(v Version) bool { return v.SHA256 == sha(write) && v.indexOn(n) >= 0 }
+	listed := func(v Version) bool { return v.SHA256 == sha(write) && v.copyIndexOn(n) >= 0 }
 	if !slices.ContainsFunc(d.m.View().Versions("x"), listed) {
 		d.Fatalf("write %d on node %s is not among the versions %+v", write, n, d.m.View().Versions("x"))
 	}

@@ -23,30 +23,30 @@ type Flow struct {
 	Had      int              `cbor:"7,keyasint,omitempty"` // the most chains that Node had just before losing one
 }
 
-// Flows returns the flows that have not ended at now. The caller may change the list.
-func (v *View) Flows(now placement.Time) []Flow { return recentFlows(v.flows, now) }
+// Flows returns the [Flow] counts that are still running at the given time. The caller may change the list.
+func (v *View) Flows(now placement.Time) []Flow { return recentFlows(v.scoreFlows, now) }
 
 func recentFlows(all []Flow, now placement.Time) []Flow {
 	return slices.DeleteFunc(slices.Clone(all), func(f Flow) bool { return now.Sub(f.Since) >= churnWindow })
 }
 
-// countFlow counts a decision that a user's score has caused, before it takes effect.
-func (t *tx) countFlow(d *placement.Decision) {
-	t.flows = recentFlows(t.flows, t.now) // views share the old list
+// countScoreDrivenMove counts a decision that a user's score has caused, before it takes effect.
+func (t *tx) countScoreDrivenMove(d *placement.Decision) {
+	t.scoreFlows = recentFlows(t.scoreFlows, t.now) // returns a clone, so the writes below do not affect views
 	owners := d.Kind == placement.KindHandOver
 	flowOf := func(node placement.NodeID) *Flow {
-		i := slices.IndexFunc(t.flows, func(f Flow) bool { return f.Node == node && f.Owners == owners })
+		i := slices.IndexFunc(t.scoreFlows, func(f Flow) bool { return f.Node == node && f.Owners == owners })
 		if i < 0 {
-			if len(t.flows) == flowsMax {
+			if len(t.scoreFlows) == flowsMax {
 				return new(Flow)
 			}
-			i = len(t.flows)
-			t.flows = append(t.flows, Flow{Node: node, Owners: owners, Since: t.now})
+			i = len(t.scoreFlows)
+			t.scoreFlows = append(t.scoreFlows, Flow{Node: node, Owners: owners, Since: t.now})
 		}
-		t.flows[i].ScoredBy = d.ScoredBy
-		return &t.flows[i]
+		t.scoreFlows[i].ScoredBy = d.ScoredBy
+		return &t.scoreFlows[i]
 	}
-	v := t.liveWithOwned()
+	v := t.liveViewWithOwners()
 	from := flowOf(d.From)
 	from.Lost++
 	from.Had = max(from.Had, relief.Chains(&v, d.From, owners))

@@ -25,13 +25,13 @@ func (v *View) Fork() *Fork {
 	s.chains = forkTree(v.Chains)
 	s.nodes = forkTree(v.Nodes)
 	on := v.Usages.(usageTable).nodeIndex //nolint:errcheck,forcetypeassert // immutableView put it there
-	s.byNode = nodeIndex{nodes: forkTree(on.nodes), gen: on.gen}
+	s.byNode = nodeIndex{nodes: forkTree(on.nodes), viewGen: on.viewGen}
 	s.unlisted = unlistedCopies{forkTree(v.unlisted.byNode), forkTree(v.unlisted.byChain), forkTree(v.unlisted.expiring)}
 	s.tombstones = forkTree(v.tombstones)
 	s.owners = forkOwners(&v.View)
 	s.loads = loadTables{forkLoads(&v.Loads), forkLoads(&v.Averages), v.Averages.Variation}
 	s.pools = forkPools(v)
-	s.past = v.past.fork()
+	s.versions = v.versions.fork()
 	s.scores = v.Scores
 	s.openMoves, s.timersUntil, s.chainMemory = v.OpenMoves, v.timersUntil, v.chainMemory
 	m := &Machine{state: s}

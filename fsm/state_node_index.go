@@ -11,43 +11,43 @@ import (
 // nodeIndex has the chains and their totals per node. It is derived from the chains and
 // never encoded.
 type nodeIndex struct {
-	nodes *btree.Map[placement.NodeID, *nodeEntry]
-	gen   uint64 // grows with each view; an entry with a lower gen is shared with a view
+	nodes   *btree.Map[placement.NodeID, *nodeEntry]
+	viewGen uint64 // grows with each view; an entry with a lower viewGen is shared with a view
 }
 
 // nodeEntry is what one node holds.
 type nodeEntry struct {
-	gen        uint64
-	ownsChains bool // the chains tree is not shared with a view
-	usage      placement.Usage
-	uses       placement.Resources // total of the chains' Spec.Uses
-	chains     *btree.Map[placement.ChainID, struct{}]
+	viewGen        uint64
+	chainsWritable bool // the chains tree is not shared with a view
+	usage          placement.Usage
+	resourceUse    placement.Resources // total of the chains' Spec.Uses
+	chains         *btree.Map[placement.ChainID, struct{}]
 }
 
 // snapshot returns an immutable copy.
 func (s *nodeIndex) snapshot() nodeIndex {
-	s.gen++
-	return nodeIndex{nodes: s.nodes.Copy(), gen: s.gen}
+	s.viewGen++
+	return nodeIndex{nodes: s.nodes.Copy(), viewGen: s.viewGen}
 }
 
 // writable returns the entry of a node for writing, and creates it if needed.
 func (s *nodeIndex) writable(node placement.NodeID) *nodeEntry {
 	old, ok := s.nodes.Get(node)
-	if ok && old.gen == s.gen {
+	if ok && old.viewGen == s.viewGen {
 		return old
 	}
-	n := &nodeEntry{gen: s.gen}
+	n := &nodeEntry{viewGen: s.viewGen}
 	if ok {
-		n.usage, n.uses, n.chains = old.usage, old.uses, old.chains
+		n.usage, n.resourceUse, n.chains = old.usage, old.resourceUse, old.chains
 	} else {
-		n.ownsChains, n.chains = true, new(btree.Map[placement.ChainID, struct{}])
+		n.chainsWritable, n.chains = true, new(btree.Map[placement.ChainID, struct{}])
 	}
 	s.nodes.Set(node, n)
 	return n
 }
 
-// add adds u to a node's totals.
-func (s *nodeIndex) add(node placement.NodeID, u placement.Usage) {
+// addUsage adds u to a node's totals.
+func (s *nodeIndex) addUsage(node placement.NodeID, u placement.Usage) {
 	s.update(node, s.writable(node), u)
 }
 
@@ -55,7 +55,7 @@ func (s *nodeIndex) add(node placement.NodeID, u placement.Usage) {
 func (s *nodeIndex) addUses(node placement.NodeID, uses placement.Resources, sign int64) {
 	if len(uses) > 0 {
 		n := s.writable(node)
-		n.uses = n.uses.Add(uses, sign)
+		n.resourceUse = n.resourceUse.Add(uses, sign)
 	}
 }
 
@@ -70,8 +70,8 @@ func (s *nodeIndex) update(node placement.NodeID, n *nodeEntry, u placement.Usag
 // setChain adds or removes a chain on a node, and adds u to the node's totals.
 func (s *nodeIndex) setChain(node placement.NodeID, chain placement.ChainID, holds bool, u placement.Usage) {
 	n := s.writable(node)
-	if !n.ownsChains {
-		n.ownsChains, n.chains = true, forkTree(n.chains)
+	if !n.chainsWritable {
+		n.chainsWritable, n.chains = true, forkTree(n.chains)
 	}
 	if holds {
 		n.chains.Set(chain, struct{}{})
@@ -83,48 +83,49 @@ func (s *nodeIndex) setChain(node placement.NodeID, chain placement.ChainID, hol
 
 // reindexChain updates the per-node index and the other derived totals after a chain has changed. The
 // arguments are the chain before and after the change; nil means that it does not exist.
-func (s *state) reindexChain(was, is *placement.Chain) {
+func (s *state) reindexChain(before, after *placement.Chain) {
 	var none placement.Chain
-	if was == nil {
-		was = &none
+	if before == nil {
+		before = &none
 	}
-	if is == nil {
-		is = &none
+	if after == nil {
+		after = &none
 	} else {
-		s.timersUntil = max(s.timersUntil, lastTimerEnd(is, &s.config))
+		s.timersUntil = max(s.timersUntil, lastTimerEnd(after, &s.config))
 	}
-	if was.Spec != is.Spec {
-		s.chainMemory += memoryOfChain(is.ID, is.Spec) - memoryOfChain(was.ID, was.Spec)
+	if before.Spec != after.Spec {
+		s.chainMemory += memoryOfChain(after.ID, after.Spec) - memoryOfChain(before.ID, before.Spec)
 	}
-	old, now := was.Holders, is.Holders
+	old, now := before.Holders, after.Holders
 	for len(old) > 0 || len(now) > 0 { // both are in node order
 		switch {
 		case len(now) == 0 || len(old) > 0 && old[0].Node < now[0].Node:
-			s.byNode.addUses(old[0].Node, was.Spec.Uses, -1)
-			s.byNode.setChain(old[0].Node, was.ID, false, holderUsage(was, &old[0]).Neg())
+			s.byNode.addUses(old[0].Node, before.Spec.Uses, -1)
+			s.byNode.setChain(old[0].Node, before.ID, false, holderUsage(before, &old[0]).Neg())
 			old = old[1:]
 		case len(old) == 0 || now[0].Node < old[0].Node:
-			s.byNode.addUses(now[0].Node, is.Spec.Uses, +1)
-			s.byNode.setChain(now[0].Node, is.ID, true, holderUsage(is, &now[0]))
+			s.byNode.addUses(now[0].Node, after.Spec.Uses, +1)
+			s.byNode.setChain(now[0].Node, after.ID, true, holderUsage(after, &now[0]))
 			now = now[1:]
 		default:
-			if more := holderUsage(is, &now[0]).Add(holderUsage(was, &old[0]).Neg()); more != (placement.Usage{}) {
-				s.byNode.add(now[0].Node, more)
+			if more := holderUsage(after, &now[0]).Add(holderUsage(before, &old[0]).Neg()); more != (placement.Usage{}) {
+				s.byNode.addUsage(now[0].Node, more)
 			}
-			if was.Spec != is.Spec && !slices.Equal(was.Spec.Uses, is.Spec.Uses) {
-				s.byNode.addUses(now[0].Node, was.Spec.Uses, -1)
-				s.byNode.addUses(now[0].Node, is.Spec.Uses, +1)
+			if before.Spec != after.Spec && !slices.Equal(before.Spec.Uses, after.Spec.Uses) {
+				s.byNode.addUses(now[0].Node, before.Spec.Uses, -1)
+				s.byNode.addUses(now[0].Node, after.Spec.Uses, +1)
 			}
 			old, now = old[1:], now[1:]
 		}
 	}
-	if !slices.Equal(was.Moves, is.Moves) {
-		s.countMoves(was, -1)
-		s.countMoves(is, +1)
+	if !slices.Equal(before.Moves, after.Moves) {
+		s.countMoves(before, -1)
+		s.countMoves(after, +1)
 	}
 }
 
-// countMoves adds (sign +1) or subtracts (-1) the deadlines of a chain's open moves, and their budget.
+// countMoves adds (sign +1) or removes (-1) a chain's open moves in the deadline index and in the counts of
+// concurrent moves.
 func (s *state) countMoves(c *placement.Chain, sign int) {
 	for i := range c.Moves {
 		m := &c.Moves[i]
@@ -142,11 +143,11 @@ func (s *state) countMoves(c *placement.Chain, sign int) {
 		}
 		if m.From == "" {
 			s.openMoves.Repair += sign
-			s.byNode.add(m.To, placement.Usage{RepairsIn: sign})
+			s.byNode.addUsage(m.To, placement.Usage{RepairsIn: sign})
 			continue
 		}
-		s.byNode.add(m.To, placement.Usage{MovesIn: sign})
-		s.byNode.add(m.From, placement.Usage{MovesOut: sign})
+		s.byNode.addUsage(m.To, placement.Usage{MovesIn: sign})
+		s.byNode.addUsage(m.From, placement.Usage{MovesOut: sign})
 	}
 }
 
@@ -159,8 +160,8 @@ func (s *nodeIndex) usageOf(node placement.NodeID) placement.Usage {
 	return n.usage
 }
 
-// count returns how many chains are listed on a node.
-func (s *nodeIndex) count(node placement.NodeID) int {
+// chainCount returns how many chains are listed on a node.
+func (s *nodeIndex) chainCount(node placement.NodeID) int {
 	n, ok := s.nodes.Get(node)
 	if !ok {
 		return 0
@@ -185,29 +186,29 @@ func (t usageTable) Ascend(pivot placement.NodeID, visit func(placement.NodeID, 
 	t.nodes.Ascend(pivot, func(node placement.NodeID, n *nodeEntry) bool { return visit(node, n.usage) })
 }
 
-// usesTable implements placement.Table for the totals of named resources.
-type usesTable struct {
+// resourceUseTable implements placement.Table for the totals of named resources.
+type resourceUseTable struct {
 	nodes *btree.Map[placement.NodeID, *nodeEntry] // the only field, so that an interface holds it without allocating
 }
 
-func (t usesTable) Get(node placement.NodeID) (placement.Resources, bool) {
+func (t resourceUseTable) Get(node placement.NodeID) (placement.Resources, bool) {
 	n, ok := t.nodes.Get(node)
 	if !ok {
 		return nil, false
 	}
-	return n.uses, true
+	return n.resourceUse, true
 }
 
-func (t usesTable) Len() int { return t.nodes.Len() }
+func (t resourceUseTable) Len() int { return t.nodes.Len() }
 
-func (t usesTable) Ascend(pivot placement.NodeID, visit func(placement.NodeID, placement.Resources) bool) {
-	t.nodes.Ascend(pivot, func(node placement.NodeID, n *nodeEntry) bool { return visit(node, n.uses) })
+func (t resourceUseTable) Ascend(pivot placement.NodeID, visit func(placement.NodeID, placement.Resources) bool) {
+	t.nodes.Ascend(pivot, func(node placement.NodeID, n *nodeEntry) bool { return visit(node, n.resourceUse) })
 }
 
-// heldTable implements placement.Table for the lists of chains.
-type heldTable struct{ nodeIndex }
+// chainsByNodeTable implements placement.Table for the lists of chains.
+type chainsByNodeTable struct{ nodeIndex }
 
-func (t heldTable) Get(node placement.NodeID) (placement.ChainSet, bool) {
+func (t chainsByNodeTable) Get(node placement.NodeID) (placement.ChainSet, bool) {
 	n, ok := t.nodes.Get(node)
 	if !ok {
 		return nil, false
@@ -215,8 +216,8 @@ func (t heldTable) Get(node placement.NodeID) (placement.ChainSet, bool) {
 	return n.chains, true
 }
 
-func (t heldTable) Len() int { return t.nodes.Len() }
+func (t chainsByNodeTable) Len() int { return t.nodes.Len() }
 
-func (t heldTable) Ascend(pivot placement.NodeID, visit func(placement.NodeID, placement.ChainSet) bool) {
+func (t chainsByNodeTable) Ascend(pivot placement.NodeID, visit func(placement.NodeID, placement.ChainSet) bool) {
 	t.nodes.Ascend(pivot, func(node placement.NodeID, n *nodeEntry) bool { return visit(node, n.chains) })
 }

@@ -22,9 +22,11 @@ func orderOf(item *placement.ReportItem) Order {
 	return orderOfVersion(item.Version)
 }
 
-// firstUpload returns the order of a chain's first upload, which replaces no version. The order comes from
+// firstUploadOrder returns the order of a chain's first upload, which replaces no version. The order comes from
 // the copy's epoch, so it is above that of any content of an earlier chain with the same id.
-func firstUpload(epoch placement.Epoch) Order { return orderOfVersion(placement.Revision(epoch)) + 1 }
+func firstUploadOrder(epoch placement.Epoch) Order {
+	return orderOfVersion(placement.Revision(epoch)) + 1
+}
 
 // isUpload reports whether the copy came from an upload. The node does not record whether the upload was
 // committed.
@@ -70,7 +72,7 @@ func (v *Version) newerThan(w *Version) bool {
 func newestCopy(all []UnlistedCopy) (UnlistedCopy, bool) {
 	i := slices.IndexFunc(all, func(s UnlistedCopy) bool {
 		return s.Order != 0 && !slices.ContainsFunc(all, func(x UnlistedCopy) bool {
-			rivals := x.Order == firstUpload(x.Epoch) && s.Order == firstUpload(s.Epoch)
+			rivals := x.Order == firstUploadOrder(x.Epoch) && s.Order == firstUploadOrder(s.Epoch)
 			return x.SHA256 != s.SHA256 && (x.Order == 0 || x.Order >= s.Order || rivals)
 		})
 	})

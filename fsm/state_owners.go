@@ -9,17 +9,18 @@ import (
 )
 
 // ownerTable has the owner of every chain that needs one, and of deleted chains whose owner has not given
-// them back yet. The indexes are rebuilt when a snapshot is read; of a lease, only Superseded is stored.
+// them back yet. Its indexes and leases are rebuilt when a snapshot is read, so a snapshot stores only each
+// lease's Superseded time.
 type ownerTable struct {
 	all    *btree.Map[placement.ChainID, *placement.Owner]
 	byNode nodeIndex // the chains, grouped by ownerKey
 	leases *btree.Map[placement.Incarnation, placement.Lease]
 
-	ttlMax    time.Duration // see placement.View.LeaseMax
-	stretched bool          // see placement.View.LeasesStretched
+	leaseTTLMax     time.Duration // see placement.View.LeaseMax
+	leasesStretched bool          // see placement.View.LeasesStretched
 
-	nodeProcesses *btree.Map[placement.Incarnation, struct{}] // the keys of leases that belong to nodes, not workers
-	pooled        int                                         // the number of owners whose chain is in a pool
+	nodeProcesses  *btree.Map[placement.Incarnation, struct{}] // the keys of leases that belong to nodes, not workers
+	poolOwnerCount int                                         // the number of owners whose chain is in a pool
 }
 
 // ownerKey returns the key of an owner in byNode. See [placement.View.OwnedOn] and
@@ -70,7 +71,7 @@ func (o *ownerTable) set(chain placement.ChainID, is *placement.Owner) {
 // addOwned adds n to the number of chains that an owner's process owns.
 func (o *ownerTable) addOwned(owner *placement.Owner, n int) {
 	if owner.Pool != "" {
-		o.pooled += n
+		o.poolOwnerCount += n
 	}
 	if owner.Vacant() {
 		return
@@ -130,23 +131,23 @@ func (o *ownerTable) copyTo(v *placement.View) {
 		v.Owners, v.OwnedBy, v.Leases = nil, nil, nil // drop the mutable tables
 		return
 	}
-	v.Owners, v.OwnedBy, v.Leases = o.all.Copy(), heldTable{o.byNode.snapshot()}, o.leases.Copy()
-	v.NodeProcesses, v.PoolOwners = o.nodeProcesses.Copy(), o.pooled
+	v.Owners, v.OwnedBy, v.Leases = o.all.Copy(), chainsByNodeTable{o.byNode.snapshot()}, o.leases.Copy()
+	v.NodeProcesses, v.PoolOwners = o.nodeProcesses.Copy(), o.poolOwnerCount
 }
 
 // forkOwners returns a writable copy of a view's table.
 func forkOwners(v *placement.View) ownerTable {
 	o := newOwnerTable()
-	o.ttlMax = v.LeaseMax
-	o.stretched = v.LeasesStretched
+	o.leaseTTLMax = v.LeaseMax
+	o.leasesStretched = v.LeasesStretched
 	if v.Owners == nil {
 		return o
 	}
-	by := v.OwnedBy.(heldTable).nodeIndex //nolint:errcheck,forcetypeassert // copyTo put it there
+	by := v.OwnedBy.(chainsByNodeTable).nodeIndex //nolint:errcheck,forcetypeassert // copyTo put it there
 	o.all = forkTree(v.Owners)
-	o.byNode = nodeIndex{nodes: forkTree(by.nodes), gen: by.gen}
+	o.byNode = nodeIndex{nodes: forkTree(by.nodes), viewGen: by.viewGen}
 	o.leases = forkTree(v.Leases)
 	o.nodeProcesses = forkTree(v.NodeProcesses)
-	o.pooled = v.PoolOwners
+	o.poolOwnerCount = v.PoolOwners
 	return o
 }

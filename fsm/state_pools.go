@@ -9,33 +9,33 @@ import (
 // poolTable has the pools and the sessions of their workers. members, sessions and workerMemory are
 // derived and never encoded.
 type poolTable struct {
-	all     tree[placement.PoolID, *placement.Pool]
-	workers tree[placement.Incarnation, *placement.Worker]
-	held    bool                              // see placement.View.PoolsHeld
-	former  tree[placement.ChainID, struct{}] // see placement.View.FormerPoolChains
+	all             tree[placement.PoolID, *placement.Pool]
+	workers         tree[placement.Incarnation, *placement.Worker]
+	grantsSuspended bool                              // see placement.View.PoolsHeld
+	formerChains    tree[placement.ChainID, struct{}] // see placement.View.FormerPoolChains
 
 	members      tree[placement.PoolID, *poolMembers]
 	sessions     tree[string, placement.Incarnation] // by sessionKey
 	workerMemory int64                               // the part of state.chainMemory that sessions take
-	gen          uint64                              // advances with each view
+	viewGen      uint64                              // advances with each view
 }
 
 // poolMembers lists the chains and workers of one pool.
 type poolMembers struct {
-	gen      uint64 // if it differs from poolTable.gen, a view shares this entry
-	chains   tree[placement.ChainID, struct{}]
-	workers  tree[placement.Incarnation, struct{}]
-	troubled tree[placement.Incarnation, struct{}] // workers that are cordoned or draining, or have a condition
+	viewGen           uint64 // if it differs from poolTable.viewGen, a view shares this entry
+	chains            tree[placement.ChainID, struct{}]
+	workers           tree[placement.Incarnation, struct{}]
+	restrictedWorkers tree[placement.Incarnation, struct{}] // workers that are cordoned or draining, or have a condition
 }
 
 func (m *poolMembers) view() placement.PoolMembers {
-	return placement.PoolMembers{Chains: m.chains, Workers: m.workers, Troubled: m.troubled}
+	return placement.PoolMembers{Chains: m.chains, Workers: m.workers, Troubled: m.restrictedWorkers}
 }
 
 func newPoolTable() poolTable {
 	return poolTable{
 		all: new(btree.Map[placement.PoolID, *placement.Pool]), workers: new(btree.Map[placement.Incarnation, *placement.Worker]),
-		former: new(btree.Map[placement.ChainID, struct{}]), members: new(btree.Map[placement.PoolID, *poolMembers]),
+		formerChains: new(btree.Map[placement.ChainID, struct{}]), members: new(btree.Map[placement.PoolID, *poolMembers]),
 		sessions: new(btree.Map[string, placement.Incarnation]),
 	}
 }
@@ -43,19 +43,19 @@ func newPoolTable() poolTable {
 // copyTo adds an immutable copy of the table to a view.
 func (p *poolTable) copyTo(v *View) {
 	v.Pools, v.Members, v.Workers, v.FormerPoolChains = nil, nil, nil, nil // drop the mutable tables
-	if p.all.Len()+p.former.Len() == 0 {
+	if p.all.Len()+p.formerChains.Len() == 0 {
 		return
 	}
-	p.gen++
+	p.viewGen++
 	shown := *p
-	shown.all, shown.workers, shown.former = copyTree(p.all), copyTree(p.workers), copyTree(p.former)
+	shown.all, shown.workers, shown.formerChains = copyTree(p.all), copyTree(p.workers), copyTree(p.formerChains)
 	shown.members, shown.sessions = copyTree(p.members), copyTree(p.sessions)
 	v.pools = &shown
 	if p.all.Len() > 0 {
 		v.Pools, v.Members, v.Workers = shown.all, membersTable{shown.members}, shown.workers
 	}
-	if p.former.Len() > 0 {
-		v.FormerPoolChains = shown.former
+	if p.formerChains.Len() > 0 {
+		v.FormerPoolChains = shown.formerChains
 	}
 }
 
@@ -63,31 +63,31 @@ func (p *poolTable) copyTo(v *View) {
 func forkPools(v *View) poolTable {
 	if v.pools == nil {
 		p := newPoolTable()
-		p.held = v.PoolsHeld
+		p.grantsSuspended = v.PoolsHeld
 		return p
 	}
 	p := *v.pools
-	p.all, p.workers, p.former = forkTree(p.all), forkTree(p.workers), forkTree(p.former)
+	p.all, p.workers, p.formerChains = forkTree(p.all), forkTree(p.workers), forkTree(p.formerChains)
 	p.members, p.sessions = forkTree(p.members), forkTree(p.sessions)
 	return p
 }
 
-// membersOf returns the members of a pool, which must exist. The result is read-only; use edit to change
-// it.
+// membersOf returns the members of a pool, which must exist. The result is read-only; use writableMembers
+// to change it.
 func (p *poolTable) membersOf(id placement.PoolID) *poolMembers {
 	m, _ := p.members.Get(id)
 	return m
 }
 
-// edit returns the members of a pool for writing, and creates the entry if needed.
-func (p *poolTable) edit(id placement.PoolID) *poolMembers {
+// writableMembers returns the members of a pool for writing, and creates the entry if needed.
+func (p *poolTable) writableMembers(id placement.PoolID) *poolMembers {
 	m := p.membersOf(id)
 	switch {
 	case m == nil:
 		type sessions = btree.Map[placement.Incarnation, struct{}]
-		m = &poolMembers{p.gen, new(btree.Map[placement.ChainID, struct{}]), new(sessions), new(sessions)}
-	case m.gen != p.gen:
-		m = &poolMembers{p.gen, forkTree(m.chains), forkTree(m.workers), forkTree(m.troubled)}
+		m = &poolMembers{p.viewGen, new(btree.Map[placement.ChainID, struct{}]), new(sessions), new(sessions)}
+	case m.viewGen != p.viewGen:
+		m = &poolMembers{p.viewGen, forkTree(m.chains), forkTree(m.workers), forkTree(m.restrictedWorkers)}
 	default:
 		return m
 	}
@@ -121,7 +121,7 @@ func (s *state) worker(id placement.Incarnation) *placement.Worker {
 // setPool stores a pool without a new revision.
 func (s *state) setPool(p *placement.Pool) {
 	if _, replaced := s.pools.all.Set(p.ID, p); !replaced {
-		s.pools.edit(p.ID)
+		s.pools.writableMembers(p.ID)
 		s.chainMemory += poolMemory
 	}
 }
@@ -137,9 +137,9 @@ func (s *state) dropPool(id placement.PoolID) {
 func (s *state) addWorker(w *placement.Worker) {
 	s.pools.workers.Set(w.ID, w)
 	s.pools.sessions.Set(sessionKey(w.Pool, w.Process), w.ID)
-	s.pools.edit(w.Pool).workers.Set(w.ID, struct{}{})
+	s.pools.writableMembers(w.Pool).workers.Set(w.ID, struct{}{})
 	if w.Eligibility != "" || len(w.Conditions) > 0 {
-		s.pools.edit(w.Pool).troubled.Set(w.ID, struct{}{})
+		s.pools.writableMembers(w.Pool).restrictedWorkers.Set(w.ID, struct{}{})
 	}
 	s.addWorkerMemory(memoryOfWorker(w))
 }
@@ -148,8 +148,8 @@ func (s *state) addWorker(w *placement.Worker) {
 func (s *state) dropWorker(w *placement.Worker) {
 	s.pools.workers.Delete(w.ID)
 	s.pools.sessions.Delete(sessionKey(w.Pool, w.Process))
-	s.pools.edit(w.Pool).workers.Delete(w.ID)
-	s.pools.edit(w.Pool).troubled.Delete(w.ID)
+	s.pools.writableMembers(w.Pool).workers.Delete(w.ID)
+	s.pools.writableMembers(w.Pool).restrictedWorkers.Delete(w.ID)
 	s.addWorkerMemory(-memoryOfWorker(w))
 }
 
@@ -158,23 +158,23 @@ func (s *state) addWorkerMemory(bytes int64) {
 	s.pools.workerMemory += bytes
 }
 
-// addMember lists a new chain in its pool, if it has one.
-func (s *state) addMember(c *placement.Chain) {
+// addChainToPool lists a new chain in its pool, if it has one.
+func (s *state) addChainToPool(c *placement.Chain) {
 	if c.Spec.Pool != "" {
-		s.pools.edit(c.Spec.Pool).chains.Set(c.ID, struct{}{})
+		s.pools.writableMembers(c.Spec.Pool).chains.Set(c.ID, struct{}{})
 		s.chainMemory += int64(len(c.Key))
 	}
 }
 
-// dropMember reverses addMember for a chain that is deleted.
-func (s *state) dropMember(c *placement.Chain) {
+// removeChainFromPool reverses addChainToPool for a chain that is deleted.
+func (s *state) removeChainFromPool(c *placement.Chain) {
 	if c.Spec.Pool == "" {
 		return
 	}
-	s.pools.edit(c.Spec.Pool).chains.Delete(c.ID)
+	s.pools.writableMembers(c.Spec.Pool).chains.Delete(c.ID)
 	s.chainMemory -= int64(len(c.Key))
-	if s.pools.held {
-		s.pools.former.Set(c.ID, struct{}{})
+	if s.pools.grantsSuspended {
+		s.pools.formerChains.Set(c.ID, struct{}{})
 	}
 }
 

@@ -12,24 +12,24 @@ import (
 // scheduler and the API. Apply depends on them, so a change needs a feature level
 // (docs/internals/rules.md#s34).
 const (
-	chainMemory     = 400
-	copyMemory      = 160
-	ownerMemory     = 400
-	acksMemory      = 256
-	memberMemory    = 192 // includes the replica's status report
-	specMemory      = 320
-	textMemory      = 24 // of a string in a list, without its bytes
-	tombstoneMemory = 256
-	versionMemory   = 512
-	poolMemory      = 2048
-	workerMemory    = 1024
-	tableMemory     = 512 // of pushed scores
-	rowMemory       = 96
+	chainMemory      = 400
+	copyMemory       = 160
+	ownerMemory      = 400
+	databaseMemory   = 256
+	memberMemory     = 192 // includes the replica's status report
+	specMemory       = 320
+	textMemory       = 24 // of a string in a list, without its bytes
+	tombstoneMemory  = 256
+	versionMemory    = 512
+	poolMemory       = 2048
+	workerMemory     = 1024
+	scoreTableMemory = 512 // of pushed scores
+	scoreRowMemory   = 96
 )
 
-// keptShare exempts deleted chains and kept versions from the quota, up to 1/keptShare of the quota.
-// Otherwise deleting chains would make no room until their records expire.
-const keptShare = 4
+// exemptQuotaDivisor exempts deleted chains and kept versions from the quota, up to 1/exemptQuotaDivisor of
+// the quota. Otherwise deleting chains would make no room until their records expire.
+const exemptQuotaDivisor = 4
 
 // SpecMemory returns the estimated memory of a spec in bytes, as if no other chain shared it.
 func SpecMemory(s *placement.Spec) int64 {
@@ -62,7 +62,7 @@ func memoryOfChain(id placement.ChainID, s *placement.Spec) int64 {
 		n += ownerMemory
 	}
 	if s.Acks != nil {
-		n += acksMemory + int64(s.Desired)*memberMemory
+		n += databaseMemory + int64(s.Desired)*memberMemory
 	}
 	return n
 }
@@ -81,18 +81,18 @@ func memoryOfScores(t *placement.ScoreTable) int64 {
 	if t == nil {
 		return 0
 	}
-	n := tableMemory
+	n := scoreTableMemory
 	for _, r := range t.Rows {
-		n += rowMemory + len(r.Chain) + len(r.Node) + len(r.Zone)
+		n += scoreRowMemory + len(r.Chain) + len(r.Node) + len(r.Zone)
 	}
 	for _, r := range t.Lost {
-		n += rowMemory + len(r.Chain) + len(r.Node) + len(r.Zone)
+		n += scoreRowMemory + len(r.Chain) + len(r.Node) + len(r.Zone)
 	}
 	return int64(n)
 }
 
 // memory returns the estimate for the kept versions of a chain.
-func (p *chainPast) memory() (n int64) {
+func (p *versionHistory) memory() (n int64) {
 	for i := range p.versions {
 		v := &p.versions[i]
 		n += int64(versionMemory + len(p.chain) + len(v.Actor) + len(v.Reason) + len(v.Copies)*copyMemory)
@@ -114,10 +114,10 @@ type Size struct {
 
 // Size returns the size of the state. Its cost depends only on the number of nodes.
 func (v *View) Size() Size {
-	return quotaOf(&v.View).withUsage(v.chainMemory, keptMemory(v.tombstones.Len(), v.past))
+	return quotaOf(&v.View).withUsage(v.chainMemory, keptMemory(v.tombstones.Len(), v.versions))
 }
 
-func keptMemory(tombstones int, past pastTable) int64 {
+func keptMemory(tombstones int, past versionTable) int64 {
 	return int64(tombstones)*tombstoneMemory + *past.memory
 }
 
@@ -134,7 +134,7 @@ func quotaOf(v *placement.View) (z Size) {
 }
 
 func (z Size) withUsage(chains, kept int64) Size {
-	z.Bytes, z.KeptBytes = chains+max(kept-z.QuotaBytes/keptShare, 0), kept
+	z.Bytes, z.KeptBytes = chains+max(kept-z.QuotaBytes/exemptQuotaDivisor, 0), kept
 	return z
 }
 
@@ -153,7 +153,7 @@ func (z Size) Refusal() string { return z.refusal("this chain or spec") }
 
 func (z Size) refusal(what string) string {
 	advice := "delete chains"
-	if z.KeptBytes > z.QuotaBytes/keptShare {
+	if z.KeptBytes > z.QuotaBytes/exemptQuotaDivisor {
 		advice += " with --purge"
 	}
 	if z.Server != "" {
@@ -173,41 +173,42 @@ func (t *tx) enforcedQuota() Size {
 	return quotaOf(&v)
 }
 
-// mayGrow reports whether the quota has room for a chain's new spec. old is nil for a new chain.
-func (t *tx) mayGrow(quota Size, old *placement.Chain, id placement.ChainID, spec *placement.Spec) (Size, bool) {
+// hasRoomForSpec reports whether the quota has room for a chain's new spec. old is nil for a new chain.
+func (t *tx) hasRoomForSpec(quota Size, old *placement.Chain, id placement.ChainID, spec *placement.Spec) (Size, bool) {
 	if !quota.Enforced {
 		return quota, true
 	}
-	more := memoryOfChain(id, spec)
+	growth := memoryOfChain(id, spec)
 	if old != nil {
-		more -= memoryOfChain(id, old.Spec)
+		growth -= memoryOfChain(id, old.Spec)
 		if _, restores := t.op.Body.(*RestoreChain); restores {
-			more = growthByRestore(id, old.Spec, spec)
+			growth = growthByRestore(id, old.Spec, spec)
 		}
 	}
-	return t.hasRoom(quota, more)
+	return t.hasRoom(quota, growth)
 }
 
-// workerReserveMin is the least memory in bytes that sessions may take, however full the state is.
+// workerReserveMin is the memory, in bytes, that is always available to worker sessions, even if the state
+// is over its quota.
 const workerReserveMin = 1 << 20
 
-// mayJoin reports whether the quota has room for another worker session. A part of the quota is always open
+// hasRoomForWorker reports whether the quota has room for another worker session. A part of the quota is always open
 // to sessions. Otherwise, once the state is full, no worker could be replaced.
-func (t *tx) mayJoin(w *placement.Worker) (Size, bool) {
+func (t *tx) hasRoomForWorker(w *placement.Worker) (Size, bool) {
 	quota, more := t.enforcedQuota(), memoryOfWorker(w)
-	if t.pools.workerMemory+more <= max(quota.QuotaBytes/keptShare, workerReserveMin) {
+	if t.pools.workerMemory+more <= max(quota.QuotaBytes/exemptQuotaDivisor, workerReserveMin) {
 		return quota, true
 	}
 	return t.hasRoom(quota, more)
 }
 
 // hasRoom reports whether the quota allows the state to grow by that many bytes.
-func (t *tx) hasRoom(quota Size, more int64) (Size, bool) {
+func (t *tx) hasRoom(quota Size, growth int64) (Size, bool) {
 	if !quota.Enforced {
 		return quota, true
 	}
-	z := quota.withUsage(t.chainMemory, keptMemory(t.tombstones.Len(), t.past))
-	return z, more <= 0 || z.Bytes+more <= z.QuotaBytes
+	z := quota.withUsage(t.chainMemory, keptMemory(t.tombstones.Len(), t.versions))
+	return z, growth <= 0 || z.Bytes+growth <= z.QuotaBytes
 }
 
 // nextQuota returns the quota to store for a [PutConfig] that asks for the wanted quota.
@@ -235,7 +236,7 @@ func (s *state) isNewWithQuota() bool {
 func restoreBytesMax(v *View) int64 {
 	z := v.Size()
 	if _, memory := v.SmallestServer(); z.Enforced && memory > 0 {
-		return max(memory/2, z.QuotaBytes+z.QuotaBytes/keptShare)
+		return max(memory/2, z.QuotaBytes+z.QuotaBytes/exemptQuotaDivisor)
 	}
 	return 0
 }

@@ -9,7 +9,7 @@ import (
 // ring is a queue in revision order. A copy of the struct is an immutable snapshot, because later pushes
 // write only beyond the copy's length.
 type ring[T any] struct {
-	blocks []*[ringBlock]ringEntry[T]
+	blocks []*[ringBlockSize]ringEntry[T]
 	first  int // removed entries of the first block
 	n      int
 }
@@ -19,20 +19,20 @@ type ringEntry[T any] struct {
 	value    T
 }
 
-const ringBlock = 512
+const ringBlockSize = 512
 
 func (r *ring[T]) len() int { return r.n }
 
 func (r *ring[T]) at(i int) *ringEntry[T] {
 	i += r.first
-	return &r.blocks[i/ringBlock][i%ringBlock]
+	return &r.blocks[i/ringBlockSize][i%ringBlockSize]
 }
 
 // push appends an entry. Its revision must not be lower than any other.
 func (r *ring[T]) push(at placement.Revision, value T) {
-	if r.first+r.n == len(r.blocks)*ringBlock {
-		// Clip the slice, so that append copies it without the removed blocks.
-		r.blocks = append(r.blocks[:len(r.blocks):len(r.blocks)], new([ringBlock]ringEntry[T]))
+	if r.first+r.n == len(r.blocks)*ringBlockSize {
+		// Clip the slice, so that append allocates a new array and the removed blocks can be freed.
+		r.blocks = append(r.blocks[:len(r.blocks):len(r.blocks)], new([ringBlockSize]ringEntry[T]))
 	}
 	r.n++
 	*r.at(r.n - 1) = ringEntry[T]{at, value}
@@ -42,7 +42,7 @@ func (r *ring[T]) push(at placement.Revision, value T) {
 func (r *ring[T]) pop() placement.Revision {
 	at := r.at(0).revision
 	r.first, r.n = r.first+1, r.n-1
-	if r.first == ringBlock {
+	if r.first == ringBlockSize {
 		r.first, r.blocks = 0, r.blocks[1:]
 	}
 	return at

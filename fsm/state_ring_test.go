@@ -22,7 +22,7 @@ func TestRing(t *testing.T) {
 		var views []kept
 		last := placement.Revision(0)
 		for range rapid.IntRange(1, 12).Draw(t, "rounds") {
-			for range rapid.IntRange(0, 2*ringBlock).Draw(t, "pushes") {
+			for range rapid.IntRange(0, 2*ringBlockSize).Draw(t, "pushes") {
 				last += 1 + last%3
 				r.push(last, int(last)*2)
 				want = append(want, last)

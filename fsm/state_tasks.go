@@ -20,7 +20,7 @@ func (v *View) Tasks(node placement.NodeID) placement.Tasks {
 		return true
 	})
 	byChain := func(t placement.Task, id placement.ChainID) int { return cmp.Compare(t.Chain, id) }
-	for _, id := range v.past.chainsOn(node) {
+	for _, id := range v.versions.chainsOn(node) {
 		if _, listed := slices.BinarySearchFunc(tasks.List, id, byChain); !listed {
 			tasks.Keep = v.appendKept(tasks.Keep, node, id, false)
 		}
@@ -53,11 +53,11 @@ func (v *View) hasTask(tasks *placement.Tasks, c *placement.Chain, h *placement.
 	if h.Phase == placement.Dropping && (v.Owns(c.ID, h.Node) || v.Awaited(h.Node)) {
 		return false
 	}
-	return !tasks.EmptyReady || !isEmpty(c, h)
+	return !tasks.EmptyReady || !isReadyAndEmpty(c, h)
 }
 
-// isEmpty reports whether h is a ready copy without content.
-func isEmpty(c *placement.Chain, h *placement.Holder) bool {
+// isReadyAndEmpty reports whether h is a ready copy without content.
+func isReadyAndEmpty(c *placement.Chain, h *placement.Holder) bool {
 	return c.Content == nil && h.Phase == placement.Ready
 }
 
@@ -73,38 +73,38 @@ func (v *View) tasksWithoutList(node placement.NodeID) placement.Tasks {
 	tasks.Incarnation, tasks.EmptyReady = n.Incarnation, v.FeatureLevel >= feature.EmptyReady && n.EmptyReady()
 	u := v.Usage(node)
 	tasks.WantInventory = !n.Inventoried || n.State == placement.NodeAlive && u.Lost+u.Unconfirmed > 0
-	if n.EmptyReady() && n.Surveyed < v.past.Survey {
-		tasks.WantInventory, tasks.InventoryFrom = true, v.past.Survey
+	if n.EmptyReady() && n.Surveyed < v.versions.Survey {
+		tasks.WantInventory, tasks.InventoryFrom = true, v.versions.Survey
 	}
 	if v.Awaited(node) {
 		return tasks
 	}
-	// An order to discard names an epoch, and deletes all the node's versions with that epoch. So the order is
-	// sent only if every such version is superfluous. If one of them needs its successor verified first, the
-	// whole order does.
+	// A discard order deletes all of a chain's copies with one epoch on the node. So group the copies by
+	// epoch, and send the order only if the whole group may be discarded. If any copy requires that the
+	// chain's remaining copy is verified first, the order carries that requirement.
 	var x placement.Discard
-	wanted := false
-	other := false // the copy is not the one that the node would use as the chain's owner
-	end := func() {
-		if x.Chain != "" && !wanted && (other || !v.Owns(x.Chain, node)) {
+	mustKeep := false
+	notOwnersCopy := false // the copy is not the one that the node would use as the chain's owner
+	flushDiscard := func() {
+		if x.Chain != "" && !mustKeep && (notOwnersCopy || !v.Owns(x.Chain, node)) {
 			tasks.Discard = append(tasks.Discard, x)
 		}
 	}
 	v.UnlistedCopies(node, func(s UnlistedCopy) bool {
 		tasks.WantInventory = tasks.WantInventory || v.wouldAdopt(s) || v.wouldDiscard(s)
 		if x.Chain != s.Chain || x.Epoch != s.Epoch || x.Foreign != s.Foreign {
-			end()
-			x, wanted = placement.Discard{Chain: s.Chain, Epoch: s.Epoch, Foreign: s.Foreign}, false
+			flushDiscard()
+			x, mustKeep = placement.Discard{Chain: s.Chain, Epoch: s.Epoch, Foreign: s.Foreign}, false
 		}
-		other = s.isReleased() || (tasks.EmptyReady && v.Holds(node, s.Chain))
+		notOwnersCopy = s.isDiscardedReplica() || (tasks.EmptyReady && v.Holds(node, s.Chain))
 		if !v.mayDiscard(s) {
-			wanted = true
+			mustKeep = true
 		} else if next := v.onlySuccessor(s); next.Node != "" {
 			x.Successor, x.SHA256 = next, s.SHA256
 		}
 		return true
 	})
-	end()
+	flushDiscard()
 	return tasks
 }
 
@@ -112,7 +112,7 @@ func (v *View) tasksWithoutList(node placement.NodeID) placement.Tasks {
 // copy's hash must be verified before the deletion.
 func (v *View) onlySuccessor(s UnlistedCopy) placement.Source {
 	c := v.Chain(s.Chain)
-	if c == nil || c.Content == nil || s.SHA256 != c.SHA256() || !s.madeByCluster() || s.isDeleted(v.tombstones) ||
+	if c == nil || c.Content == nil || s.SHA256 != c.SHA256() || !s.madeByCluster() || s.isOfDeletedChain(v.tombstones) ||
 		v.FeatureLevel < feature.Adoption {
 		return placement.Source{}
 	}
@@ -127,8 +127,8 @@ func (v *View) task(c *placement.Chain, h *placement.Holder) placement.Task {
 		Chain: c.ID, Epoch: h.Epoch, Phase: h.Phase, Content: c.Content, Spec: *c.Spec,
 		First: !c.EverReady && h.Source == "",
 	}
-	unlisted := v.RestoreGuard != nil || v.Awaited(h.Node)
-	t.Settled = !unlisted && v.LiveCount(c) >= v.Config.WriteCopiesFor(c.Spec)
+	awaitsInventory := v.RestoreGuard != nil || v.Awaited(h.Node)
+	t.Settled = !awaitsInventory && v.LiveCount(c) >= v.Config.WriteCopiesFor(c.Spec)
 	for i := range c.Moves {
 		if m := &c.Moves[i]; m.To == h.Node && m.ToEpoch == h.Epoch {
 			t.Cause, t.Deadline = m.Cause, m.Deadline
@@ -137,7 +137,7 @@ func (v *View) task(c *placement.Chain, h *placement.Holder) placement.Task {
 	switch h.Phase {
 	case placement.Pulling:
 		t.Sources = v.LiveSources(c, h.Node)
-		for _, s := range v.unlisted.on(h.Node, c.ID) {
+		for _, s := range v.unlisted.onNode(h.Node, c.ID) {
 			if s.Verdict == CopyAdopt {
 				t.Adopt, t.AdoptEpoch = true, s.Epoch
 			}
@@ -158,23 +158,23 @@ func (v *View) task(c *placement.Chain, h *placement.Holder) placement.Task {
 func (v *View) appendKept(
 	list []placement.Kept, node placement.NodeID, id placement.ChainID, task bool,
 ) []placement.Kept {
-	list = v.past.appendKept(list, node, id)
+	list = v.versions.appendKept(list, node, id)
 	if !task || v.FeatureLevel < feature.Steady {
 		return list
 	}
 	var unlisted []UnlistedCopy
 	if v.unlisted.byNode.Len() > 0 {
-		unlisted = v.unlisted.on(node, id)
+		unlisted = v.unlisted.onNode(node, id)
 	}
 	for _, s := range unlisted {
 		if s.Doubted && s.Verdict != CopyDiscard && s.Verdict != CopyAdopt {
 			list = append(list, placement.Kept{Chain: id, Epoch: s.Epoch, SHA256: s.SHA256})
 		}
 	}
-	for _, x := range v.past.of(id).versions {
+	for _, x := range v.versions.of(id).versions {
 		gaveWay := func(s UnlistedCopy) bool { return s.SHA256 == x.SHA256 && s.Verdict == CopyDiscard }
 		replaced := x.SHA256 != "" && x.Data == "" && x.SHA256 != v.Chain(id).SHA256()
-		if replaced && x.indexOn(node) < 0 && v.Node(node).EmptyReady() && !slices.ContainsFunc(unlisted, gaveWay) {
+		if replaced && x.copyIndexOn(node) < 0 && v.Node(node).EmptyReady() && !slices.ContainsFunc(unlisted, gaveWay) {
 			list = append(list, placement.Kept{Chain: id, SHA256: x.SHA256})
 		}
 	}

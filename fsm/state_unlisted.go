@@ -13,9 +13,9 @@ import (
 // unlistedCopies are the copies that nodes have reported but that have no holder in the
 // state (docs/internals/rules.md#s1), indexed by node and by chain.
 type unlistedCopies struct {
-	byNode   tree[string, UnlistedCopy] // the snapshot has only this one
+	byNode   tree[string, UnlistedCopy] // snapshots store only this index
 	byChain  tree[string, UnlistedCopy]
-	expiring tree[string, UnlistedCopy] // the subset of byNode that has an expiry
+	expiring tree[string, UnlistedCopy] // the copies that have an expiry, keyed like byNode
 }
 
 func newUnlistedCopies() unlistedCopies {
@@ -59,8 +59,9 @@ func (u unlistedCopies) all() []UnlistedCopy {
 	return list
 }
 
-// on returns the copies on node in chain order, of one chain or, if chain is "", of all.
-func (u unlistedCopies) on(node placement.NodeID, chain placement.ChainID) []UnlistedCopy {
+// onNode returns a node's unlisted copies of a chain. If chain is "", it returns those of all chains, in
+// chain order.
+func (u unlistedCopies) onNode(node placement.NodeID, chain placement.ChainID) []UnlistedCopy {
 	var list []UnlistedCopy
 	mapOf(u.byNode).Ascend(string(node)+"\x00"+string(chain), func(_ string, s UnlistedCopy) bool {
 		if s.Node != node || chain != "" && s.Chain != chain {
@@ -72,8 +73,8 @@ func (u unlistedCopies) on(node placement.NodeID, chain placement.ChainID) []Unl
 	return list
 }
 
-// of returns the copies of a chain, in node order.
-func (u unlistedCopies) of(chain placement.ChainID) []UnlistedCopy {
+// ofChain returns the copies of a chain, in node order.
+func (u unlistedCopies) ofChain(chain placement.ChainID) []UnlistedCopy {
 	var list []UnlistedCopy
 	mapOf(u.byChain).Ascend(string(chain)+"\x00", func(_ string, s UnlistedCopy) bool {
 		if s.Chain != chain {
@@ -85,62 +86,64 @@ func (u unlistedCopies) of(chain placement.ChainID) []UnlistedCopy {
 	return list
 }
 
-// key returns a key that sorts by first, second and epoch. One epoch may have several
-// versions, because a PUT that was not committed leaves its bytes behind.
+// key returns an index key that sorts by the two given ids, and then by epoch. The key includes the hash,
+// because an uncommitted upload can leave a second content under the same epoch.
 func (s UnlistedCopy) key(first, second string) string {
 	return first + "\x00" + second + fmt.Sprintf("\x00%020d", s.Epoch) + s.SHA256 + s.Data
 }
 
-// Unadopted reports whether only an operator can decide about the copy: its chain does not
-// exist, or this cluster neither made nor adopted it.
+// Unadopted reports whether the copy waits for an operator to adopt or purge it: either its chain does not
+// exist, or the copy is foreign or doubted.
 func (s UnlistedCopy) Unadopted() bool {
-	return s.Verdict == CopyOrphan || (s.isUnproven() && s.Verdict == CopyWait)
+	return s.Verdict == CopyOrphan || (s.isForeignOrDoubted() && s.Verdict == CopyWait)
 }
 
-// isExpiring reports whether s is an unsaved copy that is still kept.
+// isExpiring reports whether the copy is being kept for a limited time, because it may have a former
+// owner's unsaved writes.
 func (s UnlistedCopy) isExpiring() bool { return s.Expires != placement.Never && s.Unadopted() }
 
-// isUnproven reports whether the copy is foreign or doubted. Its epoch then does not prove that other
+// isForeignOrDoubted reports whether the copy is foreign or doubted. Its epoch then does not prove that other
 // copies have replaced it.
-func (s UnlistedCopy) isUnproven() bool { return s.Foreign || s.Doubted }
+func (s UnlistedCopy) isForeignOrDoubted() bool { return s.Foreign || s.Doubted }
 
 // madeByCluster reports whether a Holdfast cluster, this one or another, is known to have made the copy.
 // Otherwise the data counts as having been on the node before Holdfast.
 func (s UnlistedCopy) madeByCluster() bool { return !s.Foreign || s.Origin != "" }
 
-// unlistedIn returns the known unlisted copies that the inventory, or its part, covers.
-func (t *tx) unlistedIn(b *placement.Report) []UnlistedCopy {
-	return slices.DeleteFunc(t.unlisted.on(b.Node, ""), func(s UnlistedCopy) bool { return !b.Covers(s.Chain) })
+// unlistedCoveredBy returns the reporting node's known unlisted copies within the range of chain ids that
+// the inventory covers.
+func (t *tx) unlistedCoveredBy(b *placement.Report) []UnlistedCopy {
+	return slices.DeleteFunc(t.unlisted.onNode(b.Node, ""), func(s UnlistedCopy) bool { return !b.Covers(s.Chain) })
 }
 
 func (t *tx) forgetUnlistedOn(node placement.NodeID) {
-	for _, s := range t.unlisted.on(node, "") {
+	for _, s := range t.unlisted.onNode(node, "") {
 		t.unlisted.delete(s)
-		t.updateForeign(s.Chain)
+		t.updateForeignNodes(s.Chain)
 	}
 }
 
-// dropUnlisted removes the copies of a chain with that epoch and origin on node, and
-// reports whether there were any.
+// dropUnlisted forgets a node's unlisted copies that match the chain, epoch and Foreign flag. It reports
+// whether there were any.
 func (t *tx) dropUnlisted(node placement.NodeID, chain placement.ChainID, epoch placement.Epoch, foreign bool) bool {
-	was := false
-	for _, s := range t.unlisted.on(node, chain) {
+	found := false
+	for _, s := range t.unlisted.onNode(node, chain) {
 		if s.Epoch == epoch && s.Foreign == foreign {
 			t.unlisted.delete(s)
-			was = true
+			found = true
 		}
 	}
-	return was
+	return found
 }
 
-// answerUnlisted replaces what the state knows of the node's unlisted copies by the
-// reported ones, and returns a verdict on each. A chain that has never had a copy adopts
-// the existing ones. n is the node before this inventory.
-func (t *tx) answerUnlisted(b *placement.Report, held []placement.ReportItem, n *placement.Node) []CopyAnswer {
-	if t.isOutdated(b) {
+// reconcileUnlisted replaces the state's record of a node's unlisted copies with the copies in its
+// inventory. The result says for each whether to adopt, keep or discard it. A chain that has never had a
+// copy adopts the reported ones. n is the node as it was before this inventory.
+func (t *tx) reconcileUnlisted(b *placement.Report, held []placement.ReportItem, n *placement.Node) []CopyAnswer {
+	if t.isStaleInventory(b) {
 		return nil
 	}
-	start, before := t.rev, t.unlistedIn(b)
+	startRev, before := t.rev, t.unlistedCoveredBy(b)
 	known := newUnlistedCopies()
 	var chains []placement.ChainID // chains that have, or had, an unlisted copy on this node
 	for _, s := range before {
@@ -148,7 +151,7 @@ func (t *tx) answerUnlisted(b *placement.Report, held []placement.ReportItem, n 
 		t.unlisted.delete(s)
 		chains = append(chains, s.Chain)
 	}
-	var now []UnlistedCopy
+	var reported []UnlistedCopy
 	for i := range held {
 		item := &held[i]
 		s := UnlistedCopy{
@@ -158,7 +161,7 @@ func (t *tx) answerUnlisted(b *placement.Report, held []placement.ReportItem, n 
 		if t.keepsVersions(b.Node) {
 			s.Order = orderOf(item)
 			if t.level >= feature.Steady && item.Staged && item.Version == 0 {
-				s.Order = firstUpload(item.Epoch)
+				s.Order = firstUploadOrder(item.Epoch)
 			}
 		}
 		k, _ := known.get(s)
@@ -170,53 +173,53 @@ func (t *tx) answerUnlisted(b *placement.Report, held []placement.ReportItem, n 
 			s.Interrupted = k.Interrupted
 			s.Purged = k.Purged || (old == CopyDiscard && k.Origin == "" && s.Origin != "")
 		}
-		c, e := t.chain(s.Chain), t.evidence()
+		c, e := t.chain(s.Chain), t.copyClassifier()
 		s.Doubted = t.isDoubted(s, k, c, n)
 		if t.duplicatesVersion(s, c) {
 			old = CopyDiscard // the node has another copy of this version
 		}
 		if c != nil && c.Holder(b.Node) != nil {
-			s.Verdict = e.judgeOnHolder(c, s, old)
-			// A revert may be taking over a copy of a deleted chain. If the state forgot that copy, an order to
-			// discard another one of the same epoch would erase it.
+			s.Verdict = e.classifyOnHolder(c, s, old)
+			// Keep tracking a deleted chain's copy while a revert adopts it. A discard order covers a whole epoch,
+			// so an order for another copy with this epoch would otherwise erase this copy too.
 			reverted := t.level >= feature.Reverted && s.Verdict == CopyAdopt
-			if s.isDeleted(t.tombstones) && t.hasNoTask(c, b.Node) {
+			if s.isOfDeletedChain(t.tombstones) && t.hasNoTask(c, b.Node) {
 				s.Verdict = CopyDiscard
-			} else if s.Verdict == "" || (s.isDeleted(t.tombstones) && s.Verdict != CopyDiscard && !reverted) {
+			} else if s.Verdict == "" || (s.isOfDeletedChain(t.tombstones) && s.Verdict != CopyDiscard && !reverted) {
 				continue // the listed copy itself, an older version, or work in progress
 			}
-		} else if s.Verdict = e.judge(c, s, old); s.Verdict == CopyAdopt && !c.BackedOff(s.Node, t.now) {
-			t.adopt(c, b.Node)
+		} else if s.Verdict = e.classify(c, s, old); s.Verdict == CopyAdopt && !c.BackedOff(s.Node, t.now) {
+			t.adoptOnNode(c, b.Node)
 		}
 		t.unlisted.set(s)
-		now = append(now, s)
+		reported = append(reported, s)
 		chains = append(chains, s.Chain)
 	}
 	slices.Sort(chains)
 	for _, id := range slices.Compact(chains) {
-		t.adoptReported(id)
-		t.updateForeign(id)
+		t.adoptReportedCopies(id)
+		t.updateForeignNodes(id)
 	}
-	listed := b.Revision
-	if t.rev != start || !slices.Equal(before, t.unlistedIn(b)) {
+	minRev := b.Revision
+	if t.rev != startRev || !slices.Equal(before, t.unlistedCoveredBy(b)) {
 		t.noteChange(Change{Revision: t.nextRevision(), Kind: ChangeNode, ID: string(b.Node)})
-		listed = t.rev // accept only inventories that have seen this change
+		minRev = t.rev // accept only inventories that have seen this change
 	}
 	if b.Until == "" { // the last part
-		t.setMinInventory(b.Node, listed)
+		t.ignoreInventoriesBefore(b.Node, minRev)
 	}
-	return t.answersFor(now)
+	return t.storedVerdictsFor(reported)
 }
 
-// isOutdated reports whether unlisted copies have been adopted or dropped since the inventory
+// isStaleInventory reports whether unlisted copies have been adopted or dropped since the inventory
 // was taken. The node must then list them again.
-func (t *tx) isOutdated(b *placement.Report) bool {
+func (t *tx) isStaleInventory(b *placement.Report) bool {
 	return t.level >= feature.Adoption && b.Revision < t.node(b.Node).Listed
 }
 
-// setMinInventory makes the state ignore the unlisted copies in a node's inventories from before the given
+// ignoreInventoriesBefore makes the state ignore the unlisted copies in a node's inventories from before the given
 // revision. The node keeps its revision, because no reader waits for this change.
-func (s *state) setMinInventory(id placement.NodeID, at placement.Revision) {
+func (s *state) ignoreInventoriesBefore(id placement.NodeID, at placement.Revision) {
 	if old := s.node(id); s.level >= feature.Adoption && old.Listed < at {
 		n := *old
 		n.Listed = at
@@ -224,7 +227,7 @@ func (s *state) setMinInventory(id placement.NodeID, at placement.Revision) {
 	}
 }
 
-func (t *tx) answersFor(copies []UnlistedCopy) []CopyAnswer {
+func (t *tx) storedVerdictsFor(copies []UnlistedCopy) []CopyAnswer {
 	var answers []CopyAnswer
 	for _, s := range copies {
 		if present, ok := t.unlisted.get(s); ok {
@@ -234,43 +237,44 @@ func (t *tx) answersFor(copies []UnlistedCopy) []CopyAnswer {
 	return answers
 }
 
-// updateForeign updates the chain's list of nodes with a copy that this cluster neither
-// made nor adopted.
-func (t *tx) updateForeign(id placement.ChainID) {
+// updateForeignNodes recomputes a chain's Foreign and LastResort lists from its unlisted copies, and stores
+// the chain if they have changed.
+func (t *tx) updateForeignNodes(id placement.ChainID) {
 	old := t.nonPoolChain(id)
 	if old == nil || t.level < feature.Adoption {
 		return
 	}
 	c := *old
-	t.setForeign(&c)
+	t.setForeignNodes(&c)
 	if !slices.Equal(c.Foreign, old.Foreign) || !slices.Equal(c.LastResort, old.LastResort) {
 		t.putChain(c.Clone())
 	}
 }
 
-// setForeign derives Foreign and LastResort of c, a writable clone, from the unlisted copies.
-func (s *state) setForeign(c *placement.Chain) {
+// setForeignNodes derives Foreign and LastResort of c, a writable clone, from the unlisted copies.
+func (s *state) setForeignNodes(c *placement.Chain) {
 	c.Foreign = s.foreignNodes(c.ID)
 	c.LastResort = nil
-	stays := func(x UnlistedCopy) bool { return x.isUnproven() && !x.Interrupted }
+	stays := func(x UnlistedCopy) bool { return x.isForeignOrDoubted() && !x.Interrupted }
 	for _, node := range c.Foreign {
-		if !slices.ContainsFunc(s.unlisted.on(node, c.ID), stays) {
+		if !slices.ContainsFunc(s.unlisted.onNode(node, c.ID), stays) {
 			c.LastResort = append(c.LastResort, node)
 		}
 	}
 }
 
-// foreignNodes returns, in order, the nodes that have a foreign or doubted copy of the chain. A doubted
-// copy in the built-in store does not count from feature level 13 on, because the store can hold a new copy
-// beside it. A runner might overwrite it.
+// foreignNodes returns the sorted nodes on which a new copy of the chain might overwrite a foreign or
+// doubted one. From feature level 13 on, doubted copies in the built-in store are left out, because that
+// store can hold both copies.
 func (s *state) foreignNodes(chain placement.ChainID) []placement.NodeID {
 	var nodes []placement.NodeID
-	for _, x := range s.unlisted.of(chain) {
+	for _, x := range s.unlisted.ofChain(chain) {
 		if x.GivesWay {
 			continue
 		}
 		stored := x.Doubted && s.level >= feature.Steady && s.keepsVersions(x.Node)
-		if x.isUnproven() && !stored && x.Verdict != CopyAdopt && !x.isReleased() && !slices.Contains(nodes, x.Node) {
+		if x.isForeignOrDoubted() && !stored && x.Verdict != CopyAdopt && !x.isDiscardedReplica() &&
+			!slices.Contains(nodes, x.Node) {
 			nodes = append(nodes, x.Node)
 		}
 	}

@@ -15,11 +15,12 @@ import (
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
-// reportTimeout is how long each batch of the driver's report may wait for a leader and for its commit.
+// reportTimeout limits how long the driver waits for one batch of its report about local copies to be
+// committed. That includes the time to find a leader.
 const reportTimeout = 10 * time.Second
 
-// specsTimeout is how long a node has to answer with its recorded specs.
-const specsTimeout = 2 * time.Second
+// specsCallTimeout limits the call that asks another node for the chain specs in its data directory.
+const specsCallTimeout = 2 * time.Second
 
 // newDriver creates the driver, which manages this node's copies of databases through the adapter. It
 // returns nil if the node has no adapter.
@@ -29,7 +30,7 @@ func newDriver(cfg Config, node driverHost, record *ownerRecord) *driver.Driver 
 	}
 	return driver.New(driver.Config{
 		ID: cfg.Node, Node: node, Peers: node, Adapter: cfg.Adapter, Down: cfg.OwnDown,
-		Ended: record.predecessor, Awake: cfg.Awake, Logger: cfg.Logger.Named("adapter"),
+		Ended: record.endedPredecessor, Awake: cfg.Awake, Logger: cfg.Logger.Named("adapter"),
 	})
 }
 
@@ -43,7 +44,7 @@ func (n *Node) RecordedSpecs(ctx context.Context, id placement.NodeID) ([]*drive
 	case node == nil || node.State == placement.NodeDead:
 		return nil, errors.New("it is down")
 	}
-	ctx, cancel := context.WithTimeout(ctx, specsTimeout)
+	ctx, cancel := context.WithTimeout(ctx, specsCallTimeout)
 	defer cancel()
 	to := n.consensus.Target(node.Instance)
 	records, err := rpc.CallTarget[[]*driver.Record](ctx, n.port, to, rpc.MethodSpecs, struct{}{})
@@ -53,7 +54,7 @@ func (n *Node) RecordedSpecs(ctx context.Context, id placement.NodeID) ([]*drive
 	return records, err
 }
 
-func (d *disks) answerSpecs(context.Context, transport.Identity, struct{}) (records []*driver.Record, _ error) {
+func (d *diskChecker) answerSpecs(context.Context, transport.Identity, struct{}) (records []*driver.Record, _ error) {
 	dir := d.dir.Load()
 	if dir == nil {
 		return nil, ErrStopped
@@ -71,9 +72,9 @@ func (d *disks) answerSpecs(context.Context, transport.Identity, struct{}) (reco
 // Calls to other nodes work without a leader.
 type driverHost struct {
 	core
-	ownership
+	ownershipTimer
 	caller         *transport.Caller
-	disks          *disks
+	disks          *diskChecker
 	copies         *copies.Service
 	replicaReports *standings.Sender
 	volume         *adapterVolume
@@ -106,7 +107,8 @@ func (d driverHost) Renew(ctx context.Context, id placement.NodeID, r driver.Ren
 	return rpc.CallTargetOften[driver.RenewAnswer](ctx, d.caller, to, driver.RenewMethod, r)
 }
 
-// answerRenewals returns the handler that renews the leases of another node's primaries. d may be nil.
+// answerRenewals returns the handler that renews the leases of another node's primaries. The driver is nil
+// on a node without an adapter.
 func answerRenewals(d *driver.Driver) rpc.Handler {
 	return rpc.Handle(func(
 		ctx context.Context, peer transport.Identity, r driver.RenewRequest,

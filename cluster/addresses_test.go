@@ -137,7 +137,7 @@ func TestStreamsReachOnlyTheirInstance(t *testing.T) {
 			ctx, n := t.Context(), leader.node
 			files := filestore.Client{HTTP: &http.Client{Transport: n.PullTransport()}}
 			source := placement.Source{Node: record.ID, Address: record.Addresses.Node}
-			_, probed := n.probes.probe(ctx, record)
+			_, probed := n.prober.probe(ctx, record)
 			_, _, fetched := files.Fetch(ctx, source, "c", "sum", 0)
 			_, proved := files.Prove(ctx, source, "c", "sum", nil, func() {})
 			_, stored := files.Store(ctx, source.Address, filestore.Upload{Chain: "c", Size: 1}, strings.NewReader("x"))
@@ -147,7 +147,7 @@ func TestStreamsReachOnlyTheirInstance(t *testing.T) {
 					t.Errorf("%s: %v", what, err)
 				}
 			}
-			n.archive.fetch(ctx, 1<<40) // no node has it, so all are asked
+			n.history.fetchBlock(ctx, 1<<40) // no node has it, so all are asked
 			if _, err := n.Read(ctx, Linearizable); err != nil {
 				t.Error(err)
 			}
@@ -169,7 +169,7 @@ func TestStreamsReachOnlyTheirInstance(t *testing.T) {
 			m, _ := w.numberedFollower()
 			s, began := w.replaceByStranger(leader), time.Now()
 			ctx, n := t.Context(), m.node
-			_, renewed := n.leases.Renew(ctx, rpc.LeaseRequest{})
+			_, renewed := n.leaseLink.Renew(ctx, rpc.LeaseRequest{})
 			forwarded := get(transport.ForNode(ctx, leader.name), n.NodeTransport(), leader.cfg.Listen)
 			for what, err := range map[string]error{"lease": renewed, "await": n.AwaitContent(ctx, "c"), "forward": forwarded} {
 				if !errors.Is(err, transport.ErrWrongInstance) {

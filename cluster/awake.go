@@ -10,5 +10,5 @@ import (
 // elsewhere it may stop.
 func AwakeClock() func() time.Duration { return awake.Clock() }
 
-// BootID returns the id of the present boot of the machine, or "". Only Linux has one.
+// BootID returns the id of the current boot of the machine, or "". Only Linux has one.
 func BootID() string { return awake.BootID() }

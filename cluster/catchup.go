@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	catchUpsMax     = 8                // lagging followers listed in one probe, which must stay small
-	catchUpsTTL     = 10 * time.Second // how long a follower uses the list from the last probe
-	catchUpLogEvery = 30 * time.Second
+	probeCatchUpsMax = 8                // lagging followers listed in one probe, which must stay small
+	catchUpsTTL      = 10 * time.Second // how long a follower uses the list from the last probe
+	catchUpLogEvery  = 30 * time.Second
 )
 
 // CatchUp is the progress of a follower that is behind the leader.
@@ -26,36 +26,37 @@ type CatchUp = rpc.CatchUp
 
 // reportedCatchUps is the list of lagging followers from the leader's last probe of this node.
 type reportedCatchUps struct {
-	list *[]CatchUp // nil = none
-	at   time.Time
+	followers  *[]CatchUp // nil = none
+	receivedAt time.Time
 }
 
-// catchUps tracks the followers that are behind the leader.
-type catchUps struct {
+// catchUpMonitor tracks the followers that are behind the leader.
+type catchUpMonitor struct {
 	core
 	leader *leader.Loop
 
-	reported atomic.Pointer[reportedCatchUps]
-	lagging  atomic.Pointer[[]CatchUp] // according to this leader's probes
+	leaderReport   atomic.Pointer[reportedCatchUps]
+	laggingByProbe atomic.Pointer[[]CatchUp] // the followers that this leader's probes show to be behind
 }
 
 // CatchingUp returns the followers that are behind the leader, with their progress. A follower knows up to
 // eight of them from the leader's last probe, and adds the progress of a snapshot that it is receiving.
 func (n *Node) CatchingUp() []CatchUp { return n.catchUps.list() }
 
-func (t *catchUps) list() []CatchUp {
+func (t *catchUpMonitor) list() []CatchUp {
 	if t.consensus.IsLeader() {
 		return t.followersBehind()
 	}
 	var all []CatchUp
-	if reported := t.reported.Load(); reported != nil && reported.list != nil && time.Since(reported.at) < catchUpsTTL {
-		all = slices.Clone(*reported.list)
+	if reported := t.leaderReport.Load(); reported != nil && reported.followers != nil &&
+		time.Since(reported.receivedAt) < catchUpsTTL {
+		all = slices.Clone(*reported.followers)
 	}
 	own, ok := t.consensus.Receiving()
 	if !ok {
 		return all
 	}
-	i := slices.IndexFunc(all, t.isOwn)
+	i := slices.IndexFunc(all, t.isThisNode)
 	if i < 0 {
 		return append(all, own)
 	}
@@ -64,12 +65,12 @@ func (t *catchUps) list() []CatchUp {
 	return all
 }
 
-// followersBehind returns the followers that are behind this leader. Replication notices a lagging
-// follower only when a request ends, and a single request with large entries can take minutes. The probes
-// cover that time.
-func (t *catchUps) followersBehind() []CatchUp {
+// followersBehind returns the followers that are behind this leader. Replication notices a lagging follower
+// only when a request ends, and a single request with large entries can take minutes. So the list also
+// includes the followers that probes show to be behind.
+func (t *catchUpMonitor) followersBehind() []CatchUp {
 	all := t.consensus.CatchingUp()
-	lagging := cmp.Or(t.lagging.Load(), new([]CatchUp))
+	lagging := cmp.Or(t.laggingByProbe.Load(), new([]CatchUp))
 	for _, probed := range *lagging {
 		if !slices.ContainsFunc(all, func(c CatchUp) bool { return c.Instance == probed.Instance }) {
 			all = append(all, probed)
@@ -83,33 +84,34 @@ func (t *catchUps) followersBehind() []CatchUp {
 }
 
 // LateVoters returns the voters that count as alive, but do not confirm the committed log within about a
-// second. A majority that needs one of them commits nothing. It returns nil if this node does not lead.
+// second. If a quorum depends on such a voter, commits stall. LateVoters returns nil if this node does not
+// lead.
 func (n *Node) LateVoters(ctx context.Context) []placement.NodeID { return n.consensus.LateVoters(ctx) }
 
-func (t *catchUps) isOwn(c CatchUp) bool { return c.Instance == t.member.Instance() }
+func (t *catchUpMonitor) isThisNode(c CatchUp) bool { return c.Instance == t.member.Instance() }
 
 // leaderLacksSnapshot reports whether this node waits for a snapshot that the leader cannot read.
-func (t *catchUps) leaderLacksSnapshot() bool {
-	return slices.ContainsFunc(t.list(), func(c CatchUp) bool { return t.isOwn(c) && c.NoSnapshot })
+func (t *catchUpMonitor) leaderLacksSnapshot() bool {
+	return slices.ContainsFunc(t.list(), func(c CatchUp) bool { return t.isThisNode(c) && c.NoSnapshot })
 }
 
 // listForProbe returns the lagging followers to list in a probe of the given instance, or nil. If the list
 // must be truncated, the probed instance stays in it.
-func (t *catchUps) listForProbe(instance string) *[]CatchUp {
+func (t *catchUpMonitor) listForProbe(instance string) *[]CatchUp {
 	all := t.followersBehind()
 	if len(all) == 0 {
 		return nil
 	}
-	if i := slices.IndexFunc(all, func(c CatchUp) bool { return c.Instance == instance }); i >= catchUpsMax {
-		all[catchUpsMax-1] = all[i]
+	if i := slices.IndexFunc(all, func(c CatchUp) bool { return c.Instance == instance }); i >= probeCatchUpsMax {
+		all[probeCatchUpsMax-1] = all[i]
 	}
-	return new(all[:min(len(all), catchUpsMax)])
+	return new(all[:min(len(all), probeCatchUpsMax)])
 }
 
-// ownProgress describes this node's progress as text to append to [Status.Behind], or returns "".
-func (t *catchUps) ownProgress() string {
+// describeOwnProgress describes this node's progress as text to append to [Status.Behind], or returns "".
+func (t *catchUpMonitor) describeOwnProgress() string {
 	all := t.list()
-	i := slices.IndexFunc(all, t.isOwn)
+	i := slices.IndexFunc(all, t.isThisNode)
 	if i < 0 {
 		return ""
 	}
@@ -128,10 +130,10 @@ func (t *catchUps) ownProgress() string {
 
 // logCatchUps periodically logs the progress of lagging followers until ctx ends. The leader logs all of
 // them, and a follower only itself.
-func (t *catchUps) logCatchUps(ctx context.Context) error {
+func (t *catchUpMonitor) logCatchUps(ctx context.Context) error {
 	for wait.Sleep(ctx, catchUpLogEvery) {
 		for _, c := range t.list() {
-			if t.consensus.IsLeader() || t.isOwn(c) {
+			if t.consensus.IsLeader() || t.isThisNode(c) {
 				t.logCatchUp(c)
 			}
 		}
@@ -139,7 +141,7 @@ func (t *catchUps) logCatchUps(ctx context.Context) error {
 	return nil
 }
 
-func (t *catchUps) logCatchUp(c CatchUp) {
+func (t *catchUpMonitor) logCatchUp(c CatchUp) {
 	args := []any{"follower", c.Node, "entries_behind", c.Entries}
 	if c.SnapshotBytes > 0 {
 		args = append(args, "snapshot", units.FormatSize(c.SnapshotDone)+" of "+units.FormatSize(c.SnapshotBytes))

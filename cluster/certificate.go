@@ -22,11 +22,11 @@ import (
 
 // Intervals of the certificate check.
 const (
-	certificateEvery = time.Second
-	handshakeEvery   = 3 * time.Second // between a follower's test handshakes with the voters
-	// retireBefore is how long before its certificate expires a node hands over leadership and owned chains.
+	certificateCheckEvery = time.Second
+	testHandshakeEvery    = 3 * time.Second // between a follower's test handshakes with the voters
+	// handOverBeforeExpiry is how long before its certificate expires a node hands over leadership and owned chains.
 	// It allows for the time that a service needs to yield, and for clock skew.
-	retireBefore = time.Minute
+	handOverBeforeExpiry = time.Minute
 )
 
 // CertificateState describes the certificate of the node port, together with the CA certificates that it
@@ -37,44 +37,45 @@ type CertificateState struct {
 	Warning string    // anything else that an operator should know about the node's certificates
 }
 
-// certificateWatch finds out whether the other nodes accept this node's certificate.
-type certificateWatch struct {
+// certificateMonitor finds out whether the other nodes accept this node's certificate.
+type certificateMonitor struct {
 	core
-	state      func() CertificateState // nil without a certificate
+	readState  func() CertificateState // nil without a certificate
 	conditions *ownConditions
 
-	unusable atomic.Pointer[error]
-	retiring atomic.Bool
+	unusableErr atomic.Pointer[error]
+	expiresSoon atomic.Bool
 }
 
-// check returns why the node cannot open streams to the others, or nil.
-func (w *certificateWatch) check() error {
-	if err := w.unusable.Load(); err != nil {
+// checkUsable returns why the node cannot open streams to the others, or nil.
+func (w *certificateMonitor) checkUsable() error {
+	if err := w.unusableErr.Load(); err != nil {
 		return *err
 	}
 	return nil
 }
 
-// watchCertificate takes the node out of service while the other nodes do not accept its certificate,
-// and prepares for that shortly before it expires (docs/internals/rules.md#s18). Certificates are checked
-// only when a stream is opened, so old streams would keep a leader in office that nobody can call.
-func (w *certificateWatch) watchCertificate(ctx context.Context) error {
+// watchCertificate takes the node out of service while the other nodes do not accept its certificate, and
+// prepares for that shortly before it expires (docs/internals/rules.md#s18). Certificates are checked only
+// when a stream is opened, so a leader with a bad certificate would otherwise keep leading over its old
+// streams, although no node can open a new one to it.
+func (w *certificateMonitor) watchCertificate(ctx context.Context) error {
 	var rejections uint64
 	var dialedAt time.Time
-	var voters []handshake
-	for last := w.state(); ; {
-		own, now := w.state(), w.port.Rejections()
-		ending := !own.Until.IsZero() && time.Until(own.Until) < retireBefore
+	var voters []voterHandshake
+	for last := w.readState(); ; {
+		own, now := w.readState(), w.port.Rejections()
+		ending := !own.Until.IsZero() && time.Until(own.Until) < handOverBeforeExpiry
 		changed := !own.Until.Equal(last.Until) || (own.Invalid == nil) != (last.Invalid == nil)
 		switch {
-		case now == rejections && !ending && own.Invalid == nil && w.check() == nil:
+		case now == rejections && !ending && own.Invalid == nil && w.checkUsable() == nil:
 			voters = nil
-		case changed || voters == nil || w.consensus.IsLeader() || time.Since(dialedAt) >= handshakeEvery:
+		case changed || voters == nil || w.consensus.IsLeader() || time.Since(dialedAt) >= testHandshakeEvery:
 			rejections, dialedAt, voters = now, time.Now(), w.dialVoters(ctx)
 		}
 		last = own
 		w.actOnCertificate(ctx, own, voters)
-		pause := time.Until(beat.Next(ctx, certificateEvery))
+		pause := time.Until(beat.Next(ctx, certificateCheckEvery))
 		if own.Invalid == nil && !own.Until.IsZero() {
 			pause = min(pause, max(time.Until(own.Until), 0)+time.Millisecond)
 		}
@@ -86,31 +87,31 @@ func (w *certificateWatch) watchCertificate(ctx context.Context) error {
 
 // actOnCertificate reports the certificate's condition, and takes the node out of service or back into it.
 // voters holds the results of the test handshakes, or is nil if none were needed.
-func (w *certificateWatch) actOnCertificate(ctx context.Context, own CertificateState, voters []handshake) {
-	unusable, why := whyUnusable(own, voters), own.Warning
+func (w *certificateMonitor) actOnCertificate(ctx context.Context, own CertificateState, voters []voterHandshake) {
+	unusable, why := whyCertificateUnusable(own, voters), own.Warning
 	if unusable != nil {
 		why = unusable.Error()
 	}
 	w.conditions.report(placement.ConditionCertificate, why)
-	switch was := w.check(); {
+	switch was := w.checkUsable(); {
 	case unusable != nil && len(w.consensus.Servers()) > 1: // a node that is alone opens no streams
 		if was == nil || was.Error() != why {
 			w.log.Error("this node cannot work with the others", "error", unusable)
 		}
-		w.unusable.Store(&unusable)
+		w.unusableErr.Store(&unusable)
 		if was == nil {
-			w.handOverTo(ctx, voters, func(h handshake) bool { return !h.isOutsideValidity() })
+			w.handOverTo(ctx, voters, func(h voterHandshake) bool { return !h.isOutsideValidity() })
 			w.port.CloseAllStreams()
 		}
 		return
 	case was != nil:
 		w.log.Info("the certificate is accepted again")
-		w.unusable.Store(nil)
+		w.unusableErr.Store(nil)
 	}
 	// A hand-over only helps if some voter's certificate expires clearly later than this node's.
-	outlives := func(h handshake) bool { return h.until.Sub(own.Until) > retireBefore }
-	retiring := time.Until(own.Until) < retireBefore && slices.ContainsFunc(voters, outlives)
-	if was := w.retiring.Swap(retiring); retiring && !was {
+	outlives := func(h voterHandshake) bool { return h.certificateExpiry.Sub(own.Until) > handOverBeforeExpiry }
+	retiring := time.Until(own.Until) < handOverBeforeExpiry && slices.ContainsFunc(voters, outlives)
+	if was := w.expiresSoon.Swap(retiring); retiring && !was {
 		w.log.Warn("the certificate is about to expire: handing over leadership and owned chains", "expires", own.Until)
 	}
 	if retiring {
@@ -118,9 +119,9 @@ func (w *certificateWatch) actOnCertificate(ctx context.Context, own Certificate
 	}
 }
 
-// whyUnusable returns why this node cannot open streams to a majority of the voters because of
+// whyCertificateUnusable returns why this node cannot open streams to a majority of the voters because of
 // certificates, or nil.
-func whyUnusable(own CertificateState, voters []handshake) error {
+func whyCertificateUnusable(own CertificateState, voters []voterHandshake) error {
 	var rejected, untimely []string
 	var cause error
 	for _, h := range voters {
@@ -143,23 +144,23 @@ func whyUnusable(own CertificateState, voters []handshake) error {
 	return nil
 }
 
-// handshake is the result of opening a stream to a voter. For this node itself, it has neither a time nor
-// an error.
-type handshake struct {
+// voterHandshake is the result of opening a stream to a voter. This node does not dial itself, so its own
+// entry has no expiry and no error.
+type voterHandshake struct {
 	consensus.Server
-	until time.Time // when the voter's certificate expires
-	err   error
+	certificateExpiry time.Time // when the voter's certificate expires
+	err               error
 }
 
-func (h handshake) isRejected() bool { return transport.CertificateRejected(h.err) }
+func (h voterHandshake) isRejected() bool { return transport.CertificateRejected(h.err) }
 
 // isOutsideValidity reports whether the voter's own certificate is not valid now.
-func (h handshake) isOutsideValidity() bool {
+func (h voterHandshake) isOutsideValidity() bool {
 	_, untimely := secure.Untimely(h.err)
 	return untimely
 }
 
-func (h handshake) name() string {
+func (h voterHandshake) name() string {
 	if h.Node == "" {
 		return h.Address
 	}
@@ -167,20 +168,20 @@ func (h handshake) name() string {
 }
 
 // dialVoters opens a new stream to each voter. It returns the results, ordered by name.
-func (w *certificateWatch) dialVoters(ctx context.Context) []handshake {
-	ctx, cancel := context.WithTimeout(ctx, certificateEvery)
+func (w *certificateMonitor) dialVoters(ctx context.Context) []voterHandshake {
+	ctx, cancel := context.WithTimeout(ctx, certificateCheckEvery)
 	defer cancel()
-	var voters []handshake
+	var voters []voterHandshake
 	for _, s := range w.consensus.Servers() {
 		if s.Voter {
-			voters = append(voters, handshake{Server: s})
+			voters = append(voters, voterHandshake{Server: s})
 		}
 	}
-	slices.SortFunc(voters, func(a, b handshake) int { return strings.Compare(a.name(), b.name()) })
+	slices.SortFunc(voters, func(a, b voterHandshake) int { return strings.Compare(a.name(), b.name()) })
 	var all sync.WaitGroup
 	for i := range voters {
 		if h := &voters[i]; h.Instance != w.member.Instance() {
-			all.Go(func() { h.until, h.err = w.dialVoter(ctx, h.Instance) })
+			all.Go(func() { h.certificateExpiry, h.err = w.dialVoter(ctx, h.Instance) })
 		}
 	}
 	all.Wait()
@@ -188,7 +189,7 @@ func (w *certificateWatch) dialVoters(ctx context.Context) []handshake {
 }
 
 // dialVoter opens a stream to an instance, and returns when the peer's certificate expires, if it has one.
-func (w *certificateWatch) dialVoter(ctx context.Context, instance string) (until time.Time, err error) {
+func (w *certificateMonitor) dialVoter(ctx context.Context, instance string) (until time.Time, err error) {
 	conn, err := w.port.DialTarget(ctx, transport.KindRPC, w.consensus.Target(instance))
 	if err != nil {
 		return until, err
@@ -201,7 +202,9 @@ func (w *certificateWatch) dialVoter(ctx context.Context, instance string) (unti
 }
 
 // handOverTo transfers leadership, if this node has it, to the first suitable voter that takes it.
-func (w *certificateWatch) handOverTo(ctx context.Context, voters []handshake, suitable func(handshake) bool) {
+func (w *certificateMonitor) handOverTo(
+	ctx context.Context, voters []voterHandshake, suitable func(voterHandshake) bool,
+) {
 	ctx, cancel := context.WithTimeout(ctx, handOverTimeout)
 	defer cancel()
 	for _, h := range voters {

@@ -8,7 +8,7 @@ import (
 // (docs/internals/rules.md#s28).
 type Comparison struct {
 	Index    uint64 // log index of the last comparison; 0 = this node knows of none
-	Compared int    // servers that took part in it
+	Compared int    // how many servers took part in that comparison
 	// Differ has the nodes whose state differs from that of a majority.
 	Differ []string
 	// Undecided groups the nodes by state, if their states differ and no state has a majority.
@@ -18,7 +18,7 @@ type Comparison struct {
 
 // Comparison returns the last result that this node has received from a leader. It never blocks.
 func (n *Node) Comparison() Comparison {
-	r := n.digests.Result()
+	r := n.stateComparer.Result()
 	c := Comparison{Index: r.Index, Compared: r.Compared, Differ: digest.Names(r.Differ), Undecided: [][]string{}, Advice: r.Advice()}
 	for _, group := range r.Undecided {
 		c.Undecided = append(c.Undecided, digest.Names(group))

@@ -13,8 +13,8 @@ import (
 type ownConditions struct {
 	leader *leader.Loop
 
-	mu  sync.Mutex
-	why map[placement.ConditionKind]string
+	mu      sync.Mutex
+	reasons map[placement.ConditionKind]string
 }
 
 // ReportCondition sets a condition that this node has detected on itself: [placement.ConditionCertificate]
@@ -27,11 +27,11 @@ func (n *Node) ReportCondition(kind placement.ConditionKind, why string) {
 func (c *ownConditions) report(kind placement.ConditionKind, why string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.why == nil {
-		c.why = map[placement.ConditionKind]string{}
+	if c.reasons == nil {
+		c.reasons = map[placement.ConditionKind]string{}
 	}
-	if c.why[kind] = placement.CleanWhy(why); why == "" {
-		delete(c.why, kind)
+	if c.reasons[kind] = placement.CleanWhy(why); why == "" {
+		delete(c.reasons, kind)
 	}
 }
 
@@ -43,8 +43,8 @@ func (c *ownConditions) list() []placement.Condition {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var list []placement.Condition
-	for _, kind := range slices.Sorted(maps.Keys(c.why)) {
-		list = append(list, placement.Condition{Kind: kind, Why: c.why[kind]})
+	for _, kind := range slices.Sorted(maps.Keys(c.reasons)) {
+		list = append(list, placement.Condition{Kind: kind, Why: c.reasons[kind]})
 	}
 	if why := c.leader.Stalled(); why != "" {
 		list = append(list, placement.Condition{Kind: placement.ConditionStalled, Why: why})

@@ -21,14 +21,14 @@ import (
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
-// Profile chooses the raft heartbeat timeout that a node requests. All voters use the same timeout: the
-// longest that any voter's profile fixes or, if that is longer, the one that the fastest majority needs
-// according to its measurements (docs/internals/rules.md#s17).
+// Profile chooses the raft heartbeat timeout that a node requests. All voters use the same timeout, which
+// is the longer of two values: the longest fixed timeout in any voter's profile, and the timeout that the
+// fastest majority of voters needs according to its measured delays (docs/internals/rules.md#s17).
 type Profile string
 
-// Profiles. Auto derives the heartbeat from measured disk, network and processor delays.
-// Local is for nodes on one machine, LAN tolerates disks that are slow at times, and WAN
-// is for links with latencies of tens of milliseconds.
+// Profiles. Auto derives the heartbeat timeout from measured disk, network and processor delays. Local is
+// for nodes on one machine, LAN tolerates disks that are slow at times, and WAN is for links with latencies
+// of tens of milliseconds.
 const (
 	ProfileAuto  Profile = "auto"
 	ProfileLocal Profile = "local"
@@ -36,9 +36,9 @@ const (
 	ProfileWAN   Profile = "wan"
 )
 
-// heartbeat returns the profile's fixed heartbeat, or 0 if it is measured. After a leader
+// heartbeatTimeout returns the profile's fixed heartbeat timeout, or 0 if it is measured. After a leader
 // crash, the cluster has no leader for about two heartbeats.
-func (p Profile) heartbeat() (fixed time.Duration, known bool) {
+func (p Profile) heartbeatTimeout() (fixed time.Duration, known bool) {
 	switch p {
 	case ProfileAuto:
 		return 0, true
@@ -52,8 +52,8 @@ func (p Profile) heartbeat() (fixed time.Duration, known bool) {
 	return 0, false
 }
 
-// gossip returns the gossip intervals of the profile.
-func (p Profile) gossip() gossip.Timing {
+// gossipTiming returns the gossip intervals of the profile.
+func (p Profile) gossipTiming() gossip.Timing {
 	switch p {
 	case ProfileLocal:
 		return gossip.LocalTiming()
@@ -105,7 +105,7 @@ type Config struct {
 	// Insecure allows a node port on a non-loopback address without gossip encryption and
 	// TLS.
 	Insecure bool
-	// Profile chooses the heartbeat that this node requests. Default auto.
+	// Profile chooses the heartbeat timeout that this node requests. Default auto.
 	Profile Profile
 
 	// HTTP and Service are the announced addresses of the node's API and of the user's
@@ -130,8 +130,8 @@ type Config struct {
 	Runner holder.Runner
 	// MaxPulls limits concurrent pulls. Default 2.
 	MaxPulls int
-	// Space returns the free bytes on the content volume and how many of them content
-	// must leave free. nil = space is never short.
+	// Space returns the free bytes on the content volume, and the reserve that must stay free there. If Space
+	// is nil, the volume is never considered full.
 	Space func() (freeBytes, reserveBytes int64, err error)
 	// CheckContent returns an error if the content volume cannot be written or read. The
 	// node then counts as sick (docs/internals/rules.md#s18). nil = no check.
@@ -171,7 +171,7 @@ type Config struct {
 	// Adapter drives software that replicates itself. It takes the place of Runner and Own, and OwnProgram and
 	// OwnDown then refer to the adapter. Capabilities must have holdfast.adapter=yes and owner=yes.
 	Adapter holder.Adapter
-	// Own runs the node's service for the chains that it owns. nil = it owns none.
+	// Own runs the node's service for each chain that the node owns. If Own is nil, the node owns no chains.
 	Own holder.Own
 	// ServiceCheck is the health check that other nodes make at Service: "tcp", or the path of an
 	// HTTP request. "" = none.
@@ -184,11 +184,11 @@ type Config struct {
 	// Awake is a monotonic clock that also runs while the machine sleeps. Default: the machine's,
 	// [AwakeClock]. Tests replace it with a faulty clock.
 	Awake func() time.Duration
-	// Boot identifies the present boot of the machine. "" = unknown: after a crash, the
-	// chains of this node are free only when its lease has expired. Default: the machine's.
+	// Boot identifies the current boot of the machine. If the boot id is unknown (""), a crashed node's chains
+	// get new owners only after its lease has expired. Default: the machine's.
 	Boot string
 
-	noFallback bool // for tests: new nodes find each other only by gossip
+	gossipDiscoveryOnly bool // for tests: new nodes find each other only by gossip
 }
 
 // builtInScorer returns a registry with the built-in scorer.
@@ -266,7 +266,7 @@ func (c Config) Validate() error {
 			return fmt.Errorf("join: %q is not host:port: %w", addr, err)
 		}
 	}
-	if _, ok := c.Profile.heartbeat(); !ok {
+	if _, ok := c.Profile.heartbeatTimeout(); !ok {
 		return fmt.Errorf("profile: %q is not auto, local, lan or wan", c.Profile)
 	}
 	if err := c.validateMachine(); err != nil {
@@ -287,7 +287,7 @@ func (c Config) Validate() error {
 	if c.HistoryBytes != 0 && c.HistoryBytes < historyBytesMin {
 		return fmt.Errorf("history-size: %d is less than %d bytes", c.HistoryBytes, historyBytesMin)
 	}
-	return c.validateExposure()
+	return c.validateEncryption()
 }
 
 // validateMachine checks what the node announces about its machine.
@@ -322,15 +322,15 @@ func (c Config) validateMachine() error {
 // failureDomainPattern matches valid names of zones and racks. Host names are valid too.
 var failureDomainPattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]*$`)
 
-// historyBytesMin is the least useful size of the history.
+// historyBytesMin is the smallest valid Config.HistoryBytes.
 const historyBytesMin = 1 << 20
 
 // clusterNameMax is the longest name that a gossip label and a handshake can carry.
 const clusterNameMax = limits.ClusterNameBytes
 
-// validateExposure refuses an unencrypted node port on a non-loopback address, because a
+// validateEncryption refuses an unencrypted node port on a non-loopback address, because a
 // malformed packet can crash unencrypted gossip.
-func (c Config) validateExposure() error {
+func (c Config) validateEncryption() error {
 	if c.Insecure || c.GossipKeys != nil && c.Wrap.ServerConn != nil {
 		return nil
 	}

@@ -33,30 +33,30 @@ type core struct {
 }
 
 func newPort(
-	cfg Config, names *hostnames.Network, gate gatekeeper, member joinState, addresses addressBook,
+	cfg Config, names *hostnames.Network, gate streamAdmitter, member joinState, addresses addressBook,
 ) (*transport.Mux, error) {
 	return transport.New(transport.Config{
 		Network: cfg.Network, Listen: cfg.Listen, Advertise: cfg.Advertise, Wrap: cfg.Wrap,
 		Identity: gate.Identity, Admit: gate.Admit, Vet: gate.Vet,
 		OnAcceptError: gate.LogRefused, OnDialRefused: gate.RefusedBy,
 		OnDialFailed: addresses.Missed, OnPeer: addresses.Heard, OnStream: names.Met,
-		// Once this process has an incarnation, the address is its own: the leader admits a process only when no
-		// other server has that address.
+		// Another server can contest this node's address only before this process has registered, because the
+		// leader registers a process only if no other server has its address.
 		Contested: func() bool { return member.Incarnation() == 0 && addresses.AddressContested() },
 	})
 }
 
 func newConsensus(
-	cfg Config, port *transport.Mux, disks *disks, historyStore *history.Store,
+	cfg Config, port *transport.Mux, disks *diskChecker, historyStore *history.Store,
 	member joinState, peers gossiper, lead leaderLoop, digests applyObserver,
 ) *consensus.Runtime {
-	fixed, _ := cfg.Profile.heartbeat()
+	fixed, _ := cfg.Profile.heartbeatTimeout()
 	logThrottle := new(throttle) // a separate throttle: hundreds of dead peers would fill the node's shared one
 	return consensus.New(consensus.Config{
 		Node: cfg.Node, HTTP: cfg.HTTP, Port: port, Lead: lead.Lead,
 		Gossip:    func() map[string]string { return liveAddresses(peers.Members()) },
 		Heartbeat: tuning.Report{Heartbeat: fixed, Why: "its profile is " + string(cfg.Profile)},
-		Snapshots: cfg.Snapshots, Gate: cfg.Gate, CheckDisk: disks.checkWrite, CheckTime: disks.dataTimes.least,
+		Snapshots: cfg.Snapshots, Gate: cfg.Gate, CheckDisk: disks.checkWrite, CheckTime: disks.dataCheckTimes.minDuration,
 		OnApply: func(index, term uint64, data []byte) {
 			digests.BeforeApply()
 			if cfg.OnApply != nil {
@@ -97,7 +97,7 @@ func newMember(
 		Cluster: cfg.Cluster, Founders: cfg.BootstrapExpect, Seeds: cfg.Join,
 		GossipKeys: cfg.GossipKeys, TLS: cfg.Wrap.ClientConn != nil,
 		Network: cfg.Network, Port: port, Consensus: raft, Gossiped: peers.Members,
-		Ended: record.predecessor, Admitted: record.storeOwner,
+		Ended: record.endedPredecessor, Admitted: record.storeOwner,
 		Supersede: lead.Supersede, RaiseLevel: lead.RaiseLevel,
 		Elapsed: cfg.Elapsed, LogNow: logThrottle.allows, Logger: cfg.Logger,
 	})
@@ -105,7 +105,7 @@ func newMember(
 
 // newGossip creates the gossip and the telemetry that it carries.
 func newGossip(
-	cfg Config, c core, names *hostnames.Network, nodes directory, carrier gossiper,
+	cfg Config, c core, names *hostnames.Network, nodes nodeDirectory, carrier gossiper,
 ) (*gossip.Gossip, *telemetry.Store, error) {
 	telemetryStore, err := telemetry.New(telemetry.Config{
 		Node: c.id, Read: cfg.Telemetry, Monotonic: cfg.Elapsed, OnReading: newTelemetryGauges(cfg.Metrics),
@@ -117,7 +117,7 @@ func newGossip(
 	g, err := gossip.New(gossip.Config{
 		NodeID: string(c.id), Cluster: cfg.Cluster, Mux: c.port, Network: cfg.Network,
 		Seeds: cfg.Join, Known: nodes.knownAddresses, Own: names.Own, Piggyback: telemetryStore,
-		Keys: cfg.GossipKeys, Timing: cfg.Profile.gossip(), Logger: c.log.Named("gossip"),
+		Keys: cfg.GossipKeys, Timing: cfg.Profile.gossipTiming(), Logger: c.log.Named("gossip"),
 	})
 	return g, telemetryStore, err
 }
@@ -153,7 +153,7 @@ func initialOp(ctx context.Context, cfg Config, member *membership.Member) fsm.O
 }
 
 // newHolder creates the holder loop, or returns nil without a Runner.
-func newHolder(cfg Config, tasks *copies.Service, disks *disks) (*holder.Loop, error) {
+func newHolder(cfg Config, tasks *copies.Service, disks *diskChecker) (*holder.Loop, error) {
 	if cfg.Runner == nil {
 		return nil, nil
 	}

@@ -11,14 +11,14 @@ import (
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
-// laterParts breaks the dependency cycles between the parts of a node. For example, raft needs the node
+// partPlaceholders breaks the dependency cycles between the parts of a node. For example, raft needs the node
 // port, and the node port tells raft the addresses of peers.
 //
 // Each field is a placeholder for a part that is created after one of its users. The user gets a pointer
 // to the placeholder, as a small interface, and assemble fills in all placeholders once the last part
 // exists. Constructors never call these interfaces, so no call reaches an empty placeholder.
-type laterParts struct {
-	gatekeeper struct{ gatekeeper }
+type partPlaceholders struct {
+	gatekeeper struct{ streamAdmitter }
 	member     struct{ joinState }
 	addresses  struct{ addressBook }
 	gossip     struct{ gossiper }
@@ -26,12 +26,12 @@ type laterParts struct {
 	digests    struct{ applyObserver }
 	probes     struct{ probeSender }
 	linkProbes struct{ linkProbeSender }
-	keeper     struct{ ownership }
+	keeper     struct{ ownershipTimer }
 }
 
-// gatekeeper is what the node port needs from [membership.Member]: this node's identity, and the decision
+// streamAdmitter is what the node port needs from [membership.Member]: this node's identity, and the decision
 // which peers may connect.
-type gatekeeper interface {
+type streamAdmitter interface {
 	Identity() transport.Identity
 	Admit(transport.Kind, transport.Identity) *transport.Refused
 	Vet(transport.Identity) *transport.Refused
@@ -81,9 +81,9 @@ type linkProbeSender interface {
 	probeLink(ctx context.Context, instance string, request rpc.EchoRequest) (rpc.EchoAnswer, error)
 }
 
-// ownership lets the driver read and extend the time for which this node owns a chain. The keeper of
+// ownershipTimer lets the driver read and extend the time for which this node owns a chain. The keeper of
 // package internal/keeper implements it.
-type ownership interface {
+type ownershipTimer interface {
 	Promise(chain placement.ChainID, token placement.Token, limit time.Duration) time.Duration
 	Extend(chain placement.ChainID, token placement.Token, until time.Duration)
 }

@@ -6,15 +6,15 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// directory looks up nodes and their addresses in the local state.
-type directory struct {
+// nodeDirectory looks up nodes and their addresses in the local state.
+type nodeDirectory struct {
 	id        placement.NodeID
 	consensus *consensus.Runtime
 }
 
 // instanceOf returns the instance of the node with the given id or, if id is "", with the given
 // address. It returns "" if there is none.
-func (d directory) instanceOf(id, address string) string {
+func (d nodeDirectory) instanceOf(id, address string) string {
 	if id == "" {
 		return d.consensus.InstanceAt(address)
 	}
@@ -27,7 +27,7 @@ func (d directory) instanceOf(id, address string) string {
 // knownAddresses returns the node addresses of all members in the state and in the raft configuration. The
 // configuration is needed after a restart: the state stays empty until a leader announces the commit
 // index.
-func (d directory) knownAddresses() []string {
+func (d nodeDirectory) knownAddresses() []string {
 	var all []string
 	for _, s := range d.consensus.Servers() {
 		if s.Address != "" {
@@ -44,7 +44,7 @@ func (d directory) knownAddresses() []string {
 }
 
 // alivePeers returns the other nodes that are alive.
-func (d directory) alivePeers() (peers []links.Peer) {
+func (d nodeDirectory) alivePeers() (peers []links.Peer) {
 	d.consensus.View().Nodes.Ascend("", func(id placement.NodeID, node *placement.Node) bool {
 		if id != d.id && node.State == placement.NodeAlive {
 			peers = append(peers, links.Peer{Node: id, Instance: node.Instance, Address: node.Addresses.Node})
@@ -55,7 +55,7 @@ func (d directory) alivePeers() (peers []links.Peer) {
 }
 
 // aliveAddresses returns the node addresses of the other nodes that are alive.
-func (d directory) aliveAddresses() (all []string) {
+func (d nodeDirectory) aliveAddresses() (all []string) {
 	for _, peer := range d.alivePeers() {
 		all = append(all, peer.Address)
 	}
@@ -64,7 +64,7 @@ func (d directory) aliveAddresses() (all []string) {
 
 // serviceAddresses returns the service addresses of all live nodes. The leader may ask this node to run a
 // health check against any of them.
-func (d directory) serviceAddresses() []string {
+func (d nodeDirectory) serviceAddresses() []string {
 	var all []string
 	d.consensus.View().Nodes.Ascend("", func(_ placement.NodeID, node *placement.Node) bool {
 		if node.Addresses.Service != "" && node.State == placement.NodeAlive {

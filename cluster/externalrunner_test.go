@@ -25,12 +25,12 @@ func TestExternalRunner(t *testing.T) {
 			return func() bool { n := w.lead().nodeRecord("n4"); return n != nil && n.State == want }
 		}
 		w.until("it is alive", time.Minute, state(placement.NodeAlive))
-		advance(silenceMax - 5*time.Second)
+		advance(runnerSilenceMax - 5*time.Second)
 		if !state(placement.NodeAlive)() {
 			t.Error("it is not alive before the program was silent for long")
 		}
 		w.until("it is sick without its program", time.Minute, state(placement.NodeSick))
-		err := m.node.external.check()
+		err := m.node.externalRunner.checkActive()
 		if err == nil || !strings.Contains(err.Error(), "the external runner has not asked for assignments for") {
 			t.Errorf("the probe says %v", err)
 		}
@@ -40,7 +40,7 @@ func TestExternalRunner(t *testing.T) {
 			defer close(ended)
 			for ctx.Err() == nil {
 				answered := m.node.RunnerRequest()
-				wait.Sleep(ctx, 2*silenceMax)
+				wait.Sleep(ctx, 2*runnerSilenceMax)
 				answered()
 				wait.Sleep(ctx, time.Second)
 			}

@@ -8,23 +8,24 @@ import (
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
-// termTransport sends HTTP requests to other nodes, but not on streams that were idle when the raft term
-// changed. Idle streams to the new leader may be dead, and each would cost a forwarded write one attempt.
-type termTransport struct {
+// termAwareTransport sends HTTP requests to other nodes, and closes its idle streams when the raft term
+// changes. Idle streams to the new leader may be dead, and a forwarded write would waste one attempt on
+// each.
+type termAwareTransport struct {
 	*transport.NodeTransport
 	consensus *consensus.Runtime
 
-	mu   sync.Mutex
-	term uint64 // of the last request
+	mu       sync.Mutex
+	lastTerm uint64 // the raft term at the last request
 }
 
-func newTermTransport(port *transport.Mux, nodes directory) *termTransport {
+func newTermAwareTransport(port *transport.Mux, nodes nodeDirectory) *termAwareTransport {
 	streams := port.NodeTransport(transport.KindHTTP, nodes.instanceOf)
-	return &termTransport{NodeTransport: streams, consensus: nodes.consensus}
+	return &termAwareTransport{NodeTransport: streams, consensus: nodes.consensus}
 }
 
 // RoundTrip implements [http.RoundTripper].
-func (t *termTransport) RoundTrip(req *http.Request) (*http.Response, error) {
+func (t *termAwareTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 	if raft := t.consensus.Raft(); raft != nil {
 		t.observeTerm(raft.CurrentTerm())
 	}
@@ -32,11 +33,11 @@ func (t *termTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 }
 
 // observeTerm closes the idle streams if the term is newer than that of the last request.
-func (t *termTransport) observeTerm(term uint64) {
+func (t *termAwareTransport) observeTerm(term uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if term > t.term {
-		t.term = term
+	if term > t.lastTerm {
+		t.lastTerm = term
 		t.CloseIdleConnections()
 	}
 }

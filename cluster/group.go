@@ -12,42 +12,42 @@ import (
 	"github.com/holdfast-cluster/holdfast/internal/sys/beat"
 )
 
-// group runs the parts of a node. They start in the order in which they are added and
+// partGroup runs the parts of a node. They start in the order in which they are added and
 // stop in the reverse order. It is not safe for concurrent use.
-type group struct {
-	log    hclog.Logger
-	stops  []stopper
-	failed chan error      // error of the first part that failed
-	all    context.Context // parent of the contexts of all parts
-	cancel context.CancelFunc
+type partGroup struct {
+	log        hclog.Logger
+	stoppers   []partStopper
+	firstError chan error      // error of the first part that failed
+	parentCtx  context.Context // parent of the contexts of all parts
+	cancel     context.CancelFunc
 }
 
-type stopper struct {
+type partStopper struct {
 	name string
 	stop func()
 }
 
-func newGroup(log hclog.Logger) *group {
-	g := &group{log: log, failed: make(chan error, 1)}
-	g.all, g.cancel = context.WithCancel(beat.Start(context.Background()))
+func newPartGroup(log hclog.Logger) *partGroup {
+	g := &partGroup{log: log, firstError: make(chan error, 1)}
+	g.parentCtx, g.cancel = context.WithCancel(beat.Start(context.Background()))
 	return g
 }
 
 // addCloser adds an open resource and the function that closes it.
-func (g *group) addCloser(name string, stop func()) {
-	g.stops = append(g.stops, stopper{name, stop})
+func (g *partGroup) addCloser(name string, stop func()) {
+	g.stoppers = append(g.stoppers, partStopper{name, stop})
 }
 
 // run starts a part, which runs until it is stopped. If it returns an error before that,
 // the node ends.
-func (g *group) run(name string, part func(context.Context) error) {
-	ctx, cancel := context.WithCancel(g.all)
+func (g *partGroup) run(name string, part func(context.Context) error) {
+	ctx, cancel := context.WithCancel(g.parentCtx)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		if err := part(ctx); err != nil && ctx.Err() == nil {
 			select {
-			case g.failed <- fmt.Errorf("%s: %w", name, err):
+			case g.firstError <- fmt.Errorf("%s: %w", name, err):
 			default: // another part failed first
 			}
 		}
@@ -58,13 +58,14 @@ func (g *group) run(name string, part func(context.Context) error) {
 	})
 }
 
-// stop stops all parts and waits until they have ended, but not longer than limit: a part may wait for a
-// disk that never answers. Then it cancels the remaining parts at once and returns an error. Their
-// resources are still closed in order if the stuck part ever ends, so the data directory stays locked for
-// as long as something may write to it.
-func (g *group) stop(limit time.Duration) error {
-	stops := g.stops
-	g.stops = nil
+// stop stops the parts in reverse order, and waits for them up to the time limit. A part can get stuck on a
+// disk that never answers. In that case, stop cancels all remaining parts and returns an error.
+//
+// The remaining resources are closed only if the stuck part ends later. So the data directory stays locked
+// while anything may still write to it.
+func (g *partGroup) stop(limit time.Duration) error {
+	stops := g.stoppers
+	g.stoppers = nil
 	var stopping atomic.Pointer[string]
 	stopping.Store(new("the node"))
 	done := make(chan struct{})

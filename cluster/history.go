@@ -22,31 +22,31 @@ const (
 	historyRetryMax = time.Hour
 )
 
-// On a slow link, the history must not crowd out the log. So a block is fetched in parts that begin
-// small, and grow only while they arrive quickly.
+// On a slow link, fetching history must not delay raft's replication. So a block is fetched in parts that
+// begin small, and grow only while they arrive quickly.
 const (
-	historyPartMin   = 16 << 10
-	historyPartQuick = 400 * time.Millisecond
+	historyPartBytesMin = 16 << 10
+	historyFastFetchMax = 400 * time.Millisecond
 )
 
 // historyGaugesEvery is how often the gauges for the history are updated. An update reads the list of all
 // blocks, which can be long.
 const historyGaugesEvery = 10 * time.Second
 
-// archive keeps this node's history: it opens the files, fills their gaps, and helps others to fill theirs.
-type archive struct {
+// historyService keeps this node's history: it opens the files, fills their gaps, and helps others to fill theirs.
+type historyService struct {
 	core
-	store   *history.Store
-	ready   *readiness
-	metrics *Metrics
+	store     *history.Store
+	readiness *readiness
+	metrics   *Metrics
 }
 
 // Walk calls the callbacks of w with the changes and the gaps in this node's history, newest first.
-func (n *Node) Walk(w fsm.Walk) { n.archive.store.Walk(w) }
+func (n *Node) Walk(w fsm.Walk) { n.history.store.Walk(w) }
 
 // open opens the files of the history and starts to write them. A failure does not
 // stop the node, which then has only the history since its start.
-func (a archive) open(dir *datadir.Dir, parts *group) {
+func (a historyService) open(dir *datadir.Dir, parts *partGroup) {
 	path, err := dir.Sub("history")
 	if err == nil {
 		err = a.store.Open(path)
@@ -63,8 +63,8 @@ func (a archive) open(dir *datadir.Dir, parts *group) {
 	parts.run("history gauges", a.updateGauges)
 }
 
-// fill fetches from other nodes what this node's history lacks.
-func (a archive) fill(ctx context.Context) error {
+// fillGaps fetches from other nodes what this node's history lacks.
+func (a historyService) fillGaps(ctx context.Context) error {
 	delay := historyRetryMin
 	timer := time.NewTimer(delay)
 	defer timer.Stop()
@@ -77,14 +77,14 @@ func (a archive) fill(ctx context.Context) error {
 		case <-timer.C:
 			delay = min(2*delay, historyRetryMax)
 		}
-		if !a.store.Fill(ctx, a.fetch) {
+		if !a.store.Fill(ctx, a.fetchBlock) {
 			timer.Reset(delay)
 		}
 	}
 }
 
 // updateGauges updates the gauges for the history until ctx ends.
-func (a archive) updateGauges(ctx context.Context) error {
+func (a historyService) updateGauges(ctx context.Context) error {
 	m := a.metrics
 	for ctx.Err() == nil {
 		bytes, began, gaps := a.store.Stats()
@@ -99,32 +99,32 @@ func (a archive) updateGauges(ctx context.Context) error {
 	return nil
 }
 
-// fetch returns the history block that contains the given log index, from the first node that has it, or nil.
-func (a archive) fetch(ctx context.Context, index uint64) (block []byte) {
+// fetchBlock returns the history block that contains the given log index, from the first node that has it, or nil.
+func (a historyService) fetchBlock(ctx context.Context, index uint64) (block []byte) {
 	a.consensus.View().Nodes.Ascend("", func(id placement.NodeID, node *placement.Node) bool {
 		if id != a.id && node.State == placement.NodeAlive {
-			block = a.fetchFrom(ctx, a.consensus.Target(node.Instance), index)
+			block = a.fetchBlockFrom(ctx, a.consensus.Target(node.Instance), index)
 		}
 		return block == nil && ctx.Err() == nil
 	})
 	return block
 }
 
-func (a archive) fetchFrom(ctx context.Context, from transport.Target, index uint64) []byte {
+func (a historyService) fetchBlockFrom(ctx context.Context, from transport.Target, index uint64) []byte {
 	var block []byte
-	size := historyPartMin
+	size := historyPartBytesMin
 	for {
-		a.ready.awaitCaughtUp(ctx)
+		a.readiness.awaitCaughtUp(ctx)
 		began := time.Now()
 		request := rpc.HistoryRequest{Index: index, Offset: len(block), MaxBytes: size}
 		answer, err := rpc.CallTarget[rpc.HistoryAnswer](ctx, a.port, from, rpc.MethodHistory, request)
 		if err != nil || len(answer.Part) == 0 { // an older build does not know the method
 			return nil
 		}
-		if took := time.Since(began); took < historyPartQuick {
+		if took := time.Since(began); took < historyFastFetchMax {
 			size = min(2*size, rpc.HistoryPartMax)
 		} else {
-			size = max(size/2, historyPartMin)
+			size = max(size/2, historyPartBytesMin)
 			wait.Sleep(ctx, took)
 		}
 		if block = append(block, answer.Part...); len(block) >= answer.Size {
@@ -133,7 +133,7 @@ func (a archive) fetchFrom(ctx context.Context, from transport.Target, index uin
 	}
 }
 
-func (a archive) answerHistory(
+func (a historyService) answerHistory(
 	_ context.Context, _ transport.Identity, asked rpc.HistoryRequest,
 ) (rpc.HistoryAnswer, error) {
 	block, err := a.store.Block(asked.Index)

@@ -18,8 +18,8 @@ type leaderInbox struct {
 	leader *leader.Loop
 }
 
-// newLoads creates the part that sends the loads of chains to the leader.
-func newLoads(cfg Config, in leaderInbox) *telemetry.Loads {
+// newLoadReporter creates the part that sends the loads of chains to the leader.
+func newLoadReporter(cfg Config, in leaderInbox) *telemetry.Loads {
 	return telemetry.NewLoads(telemetry.LoadsConfig{
 		Monotonic: cfg.Elapsed, Logger: in.log, Send: in.sendLoads,
 		Term:      func() uint64 { return in.consensus.Status().Term },
@@ -27,15 +27,15 @@ func newLoads(cfg Config, in leaderInbox) *telemetry.Loads {
 	})
 }
 
-// ReportLoad reports what a chain costs on this node now: requests or bytes per second, CPU, or
-// anything else, but the same for all chains (docs/concepts/scoring.md#measured-load). It returns an
-// error if load is not a number from 0 to 10^12.
+// ReportLoad reports the current load of a chain on this node. Any unit will do, such as requests per
+// second or CPU, as long as all chains use the same one. It returns an error if the load is not a number
+// from 0 to 10^12 (docs/concepts/scoring.md#measured-load).
 func (n *Node) ReportLoad(chain placement.ChainID, load float64) error {
 	return n.loads.Report(chain, load)
 }
 
-// ReportSize reports how many bytes this node's copy of a chain without content has now. Other chains
-// and sizes below 1 are ignored.
+// ReportSize reports the current size of this node's copy of a chain. It is for chains whose data Holdfast
+// does not store: a chain with content is ignored, and so is a size below 1.
 func (n *Node) ReportSize(chain placement.ChainID, bytes int64) { n.copies.ReportSize(chain, bytes) }
 
 func (in leaderInbox) sendLoads(ctx context.Context, loads map[placement.ChainID]int64) (term uint64, err error) {

@@ -17,31 +17,33 @@ import (
 
 const isolationCheckEvery = 2 * time.Second
 
-// isolationPause returns the time between two checks in a cluster of the given size. Without a leader,
+// isolationCheckInterval returns the time between two checks in a cluster of the given size. Without a leader,
 // every node dials every voter, and the handshakes of a large cluster must not delay the election.
-func isolationPause(nodes int) time.Duration {
+func isolationCheckInterval(nodes int) time.Duration {
 	const nodesPerCheck = 100
 	return isolationCheckEvery * time.Duration(1+nodes/nodesPerCheck)
 }
 
-// isolationWatch explains why a member has no leader, or is the only voter although it has seeds. It only
-// reports, because a seed in another cluster may just be an old address that has been given to another
-// machine.
-type isolationWatch struct {
+// isolationMonitor diagnoses two signs that a node is cut off from its cluster: it has no leader, or it is
+// the only voter although it has seeds.
+//
+// If a seed belongs to another cluster, the monitor reports that but takes no action. The seed may just be
+// an old address that now belongs to another machine.
+type isolationMonitor struct {
 	core
 	seeds       []string
 	dataDir     string
-	tls         bool
+	usesTLS     bool
 	network     transport.Network
 	conditions  *ownConditions
 	logThrottle *throttle
 }
 
-func (w isolationWatch) run(ctx context.Context) error {
+func (w isolationMonitor) run(ctx context.Context) error {
 	wasLeaderless := false
-	for beat.Wait(ctx, isolationPause(w.consensus.View().Nodes.Len())) {
+	for beat.Wait(ctx, isolationCheckInterval(w.consensus.View().Nodes.Len())) {
 		leaderless := w.member.ClusterID() != "" && w.consensus.Leader() == nil
-		stuck := leaderless && wasLeaderless // not just an election
+		stuck := leaderless && wasLeaderless // two checks in a row, so more than a normal election
 		wasLeaderless = leaderless
 		alone := w.consensus.IsLeader() && len(w.consensus.Status().Voters) == 1
 		if stuck {
@@ -62,7 +64,7 @@ func (w isolationWatch) run(ctx context.Context) error {
 // checkVoters dials the other voters, and reports whether any answers. If too few answer for a quorum, it
 // logs the missing ones. Gossip cannot replace this check: a node of another cluster that has a voter's
 // name and address answers the gossip probes for that voter.
-func (w isolationWatch) checkVoters(ctx context.Context) (otherAnswers bool) {
+func (w isolationMonitor) checkVoters(ctx context.Context) (otherAnswers bool) {
 	ctx, cancel := context.WithTimeout(ctx, isolationCheckEvery)
 	defer cancel()
 	status := w.consensus.Status()
@@ -91,16 +93,16 @@ func (w isolationWatch) checkVoters(ctx context.Context) (otherAnswers bool) {
 }
 
 // checkSeeds returns a sentence about the first seed that belongs to another cluster, or "".
-func (w isolationWatch) checkSeeds(ctx context.Context) string {
+func (w isolationMonitor) checkSeeds(ctx context.Context) string {
 	ctx, cancel := context.WithTimeout(ctx, isolationCheckEvery)
 	defer cancel()
 	foreign := make([]bool, len(w.seeds))
 	var checks sync.WaitGroup
 	for i, seed := range w.seeds {
 		checks.Go(func() {
-			addresses, _ := w.network.Resolve(ctx, seed) // watchNames reports a failure
+			addresses, _ := w.network.Resolve(ctx, seed) // watchHostNames reports a failure
 			foreign[i] = slices.ContainsFunc(addresses, func(address string) bool {
-				return w.isForeign(seeds.Probe(ctx, w.port, w.network, address, w.tls))
+				return w.isOtherCluster(seeds.Probe(ctx, w.port, w.network, address, w.usesTLS))
 			})
 		})
 	}
@@ -112,11 +114,11 @@ func (w isolationWatch) checkSeeds(ctx context.Context) string {
 	return fmt.Sprintf("its data directory %s belongs to another cluster than its seed %s", w.dataDir, w.seeds[i])
 }
 
-// isForeign reports whether a seed's answer shows that it is in another cluster.
-func (w isolationWatch) isForeign(answer seeds.Code) bool {
+// isOtherCluster reports whether a seed's answer shows that it is in another cluster.
+func (w isolationMonitor) isOtherCluster(answer seeds.Code) bool {
 	switch answer {
 	case seeds.TLSMissing, seeds.TLSUnexpected, seeds.OtherCA:
-		return len(w.consensus.Servers()) == 1 // otherwise it may be a member with wrong settings
+		return len(w.consensus.Servers()) == 1 // in a larger cluster, the seed may be a misconfigured member
 	default:
 		return answer == seeds.OtherCluster
 	}

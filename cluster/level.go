@@ -14,7 +14,7 @@ import (
 // featureLevel returns the highest feature level that the node announces.
 func (c Config) featureLevel() int { return cmp.Or(c.FeatureLevelMax, fsm.Level) }
 
-// validateLevel checks FeatureLevelMax, and refuses the settings that cannot work below it.
+// validateLevel checks FeatureLevelMax, and refuses settings that need a higher feature level.
 func (c Config) validateLevel() error {
 	level := c.featureLevel()
 	_, marked := c.Capabilities.Get(levelcap.Capability)
@@ -52,7 +52,8 @@ func (c Config) checkStoredLevel(raft *consensus.Runtime) error {
 	return nil
 }
 
-// warnOfInactiveSettings logs the settings that have no effect because they need a feature level above limit.
+// warnOfInactiveSettings logs the settings that have no effect because they need a feature level above the
+// given limit.
 func (c Config) warnOfInactiveSettings(limit int) {
 	for _, s := range []struct {
 		name  string

@@ -18,7 +18,7 @@ type linkProber struct {
 	core
 	caller     *transport.Caller
 	leader     *leader.Loop
-	disks      *disks
+	disks      *diskChecker
 	conditions *ownConditions
 }
 
@@ -41,7 +41,7 @@ func (e *linkProber) answerLinkProbe(
 	if asked.Peer != "" {
 		return e.probePeerLink(ctx, asked.Peer), nil
 	}
-	data, content := e.disks.dataTimes.get(), e.disks.contentTimes.get()
+	data, content := e.disks.dataCheckTimes.durationRange(), e.disks.contentCheckTimes.durationRange()
 	answer := rpc.EchoAnswer{
 		Padding: asked.Padding, Conditions: map[placement.ConditionKind]string{},
 		Disk: rpc.DiskTimes{Least: max(data.Least, content.Least), Most: max(data.Most, content.Most)},
@@ -52,18 +52,19 @@ func (e *linkProber) answerLinkProbe(
 	return answer, nil
 }
 
-// peerTimeout limits a link probe on the leader's behalf. It leaves time to report a failure to the leader.
-const peerTimeout = 700 * time.Millisecond
+// peerProbeTimeout limits a link probe that the leader has asked this node to send. It is short enough that
+// a failure can be reported before the leader's own call times out.
+const peerProbeTimeout = 700 * time.Millisecond
 
 // probePeerLink measures the link to another node for the leader.
 func (e *linkProber) probePeerLink(ctx context.Context, instance string) (answer rpc.EchoAnswer) {
-	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
+	ctx, cancel := context.WithTimeout(ctx, peerProbeTimeout)
 	defer cancel()
 	began := time.Now()
 	_, err := e.probeLink(ctx, instance, rpc.EchoRequest{Padding: strings.Repeat(".", rpc.EchoPadding)})
 	answer.PeerTook = time.Since(began)
 	if _, replied := errors.AsType[*transport.RPCError](err); err != nil && !replied { // older builds lack the call
-		answer.PeerTook, answer.PeerFailure = peerTimeout, err.Error()
+		answer.PeerTook, answer.PeerFailure = peerProbeTimeout, err.Error()
 	}
 	return answer
 }

@@ -7,23 +7,23 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// linkView provides the callbacks through which [links.Checker] reads the state of this node and its peers.
-type linkView struct {
+// linkCheckHost provides the callbacks through which [links.Checker] reads the state of this node and its peers.
+type linkCheckHost struct {
 	core
 	gossip      *gossip.Gossip
-	certificate *certificateWatch
+	certificate *certificateMonitor
 	conditions  *ownConditions
-	catchUps    *catchUps
+	catchUps    *catchUpMonitor
 }
 
-func newLinks(cfg Config, view linkView, nodes directory, linkProbes *linkProber) *links.Checker {
+func newLinkChecker(cfg Config, view linkCheckHost, nodes nodeDirectory, linkProbes *linkProber) *links.Checker {
 	return links.New(links.Config{
-		State: view.state, Voters: view.otherVoters, Peer: view.peer, Report: view.report,
+		State: view.state, Voters: view.otherVoters, Peer: view.peer, Report: view.reportFault,
 		Alive: nodes.alivePeers, Echo: linkProbes.probeLink, Gossip: view.gossip, Keyed: cfg.GossipKeys != nil,
 	})
 }
 
-func (v linkView) report(kind placement.ConditionKind, why string) {
+func (v linkCheckHost) reportFault(kind placement.ConditionKind, why string) {
 	if why == "" {
 		v.log.Info("a fault of a channel to the other nodes has ended", "channel", kind)
 	} else {
@@ -32,14 +32,14 @@ func (v linkView) report(kind placement.ConditionKind, why string) {
 	v.conditions.report(kind, why)
 }
 
-func (v linkView) state() links.State {
+func (v linkCheckHost) state() links.State {
 	last := v.consensus.Raft().LastIndex()
 	_, receiving := v.consensus.Receiving()
 	return links.State{
 		Instance: v.member.Instance(), Address: v.port.AdvertiseAddr(), Nodes: v.consensus.View().Nodes.Len(),
 		Leader: leaderInstance(v.consensus), Progress: last + v.consensus.BulkReceived(),
 		Waiting: last < v.consensus.Committed() && !receiving && !v.catchUps.leaderLacksSnapshot(),
-		Excused: v.certificate.check() != nil,
+		Excused: v.certificate.checkUsable() != nil,
 	}
 }
 
@@ -53,7 +53,7 @@ func leaderInstance(raft *consensus.Runtime) string {
 	return ""
 }
 
-func (v linkView) peer(instance string) links.Peer {
+func (v linkCheckHost) peer(instance string) links.Peer {
 	peer := links.Peer{Instance: instance, Address: v.consensus.AddressOf(instance)}
 	for _, s := range v.consensus.Servers() {
 		if s.Instance == instance {
@@ -64,7 +64,7 @@ func (v linkView) peer(instance string) links.Peer {
 }
 
 // otherVoters returns the other voters or, if raft has never reached this node, the members of the gossip.
-func (v linkView) otherVoters() (peers []links.Peer) {
+func (v linkCheckHost) otherVoters() (peers []links.Peer) {
 	servers := v.consensus.Servers()
 	for _, s := range servers {
 		if s.Voter && s.Instance != v.member.Instance() {

@@ -13,7 +13,7 @@ import (
 func newLobby(cfg Config) *lobby.Lobby {
 	l := lobby.New()
 	l.MayBootstrap = cfg.BootstrapExpect > 0
-	l.NoFallback = cfg.noFallback
+	l.NoFallback = cfg.gossipDiscoveryOnly
 	return l
 }
 

@@ -51,7 +51,7 @@ func (r *joinRun) launch(i, expect int) {
 	r.start(i, expect, seededBy(r.seeds[i]...), func(c *Config) {
 		c.Node = placement.NodeID(fmt.Sprint("n", (i-1)%joinGroup+1))
 		c.Logger = c.Logger.With("machine", fmt.Sprintf("m%02d", i))
-		c.noFallback = r.noFallback
+		c.gossipDiscoveryOnly = r.noFallback
 	})
 	advance(time.Duration(r.rng.IntN(2)*r.rng.IntN(1500)) * time.Millisecond)
 }

@@ -28,7 +28,7 @@ func seededBy(machines ...int) func(*Config) {
 	}
 }
 
-func onlyGossip(c *Config) { c.noFallback = true }
+func onlyGossip(c *Config) { c.gossipDiscoveryOnly = true }
 
 // Without the fallback, five nodes whose seeds form a line bootstrap one cluster, and a sixth joins through a
 // follower. That works without UDP too, and a healthy network causes no warning.

@@ -13,15 +13,15 @@ import (
 
 // Limits on repeated log messages.
 const (
-	throttleEvery = time.Minute
-	throttleMax   = 256 // messages remembered; when full, new ones are not logged
+	logRepeatInterval    = time.Minute
+	throttledMessagesMax = 256 // messages remembered; when full, new ones are not logged
 )
 
 // throttle allows each message once a minute, so that a persistent problem does not fill the log. The zero
 // value is ready to use and safe for concurrent use.
 type throttle struct {
-	mu   sync.Mutex
-	last map[string]time.Time
+	mu       sync.Mutex
+	loggedAt map[string]time.Time
 }
 
 // allows reports whether the message may be logged now.
@@ -29,23 +29,23 @@ func (t *throttle) allows(text string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := time.Now()
-	if at, ok := t.last[text]; ok && now.Sub(at) < throttleEvery {
+	if at, ok := t.loggedAt[text]; ok && now.Sub(at) < logRepeatInterval {
 		return false
 	}
-	if len(t.last) >= throttleMax {
-		for old, at := range t.last {
-			if now.Sub(at) >= throttleEvery {
-				delete(t.last, old)
+	if len(t.loggedAt) >= throttledMessagesMax {
+		for old, at := range t.loggedAt {
+			if now.Sub(at) >= logRepeatInterval {
+				delete(t.loggedAt, old)
 			}
 		}
-		if len(t.last) >= throttleMax {
+		if len(t.loggedAt) >= throttledMessagesMax {
 			return false
 		}
 	}
-	if t.last == nil {
-		t.last = map[string]time.Time{}
+	if t.loggedAt == nil {
+		t.loggedAt = map[string]time.Time{}
 	}
-	t.last[text] = now
+	t.loggedAt[text] = now
 	return true
 }
 
@@ -54,8 +54,8 @@ func (t *throttle) allows(text string) bool {
 // the cluster is forming, warnings are logged at info level.
 type raftLogger struct {
 	hclog.Logger
-	allows  func(text string) bool
-	forming func() bool
+	mayLog           func(text string) bool
+	isClusterForming func() bool
 }
 
 // Warn implements hclog.Logger.
@@ -63,7 +63,7 @@ func (l raftLogger) Warn(msg string, args ...any) {
 	switch {
 	case l.isRepeated(msg, args):
 		l.Debug(msg, args...)
-	case l.forming():
+	case l.isClusterForming():
 		l.Info(msg, args...)
 	default:
 		l.Logger.Warn(msg, args...)
@@ -79,8 +79,8 @@ func (l raftLogger) Error(msg string, args ...any) {
 	l.Logger.Error(msg, args...)
 }
 
-// isClosedConnError reports whether a logged value is the error of a connection that this node has closed, as
-// it does when it stops or changes its heartbeat.
+// isClosedConnError reports whether a logged value is the error of a connection that this node has closed,
+// as it does when it stops or changes its heartbeat timeout.
 func isClosedConnError(value any) bool {
 	err, _ := value.(error)
 	return errors.Is(err, net.ErrClosed)
@@ -92,7 +92,7 @@ func (l raftLogger) isRepeated(msg string, args []any) bool {
 	for i := 0; i+1 < len(args); i += 2 {
 		switch args[i] {
 		case "peer", "server-id", "target", "candidate":
-			return !l.allows(fmt.Sprint(msg, " ", args[i+1]))
+			return !l.mayLog(fmt.Sprint(msg, " ", args[i+1]))
 		}
 	}
 	return false

@@ -122,15 +122,15 @@ func TestThrottle(t *testing.T) {
 	inBubble(t, func(t *testing.T, _ *world) {
 		var s throttle
 		said := 0
-		for i := range 2 * throttleMax {
+		for i := range 2 * throttledMessagesMax {
 			if s.allows(strconv.Itoa(i)) {
 				said++
 			}
 		}
-		if said != throttleMax || s.allows("0") {
-			t.Errorf("said %d texts, want %d, each once", said, throttleMax)
+		if said != throttledMessagesMax || s.allows("0") {
+			t.Errorf("said %d texts, want %d, each once", said, throttledMessagesMax)
 		}
-		advance(throttleEvery)
+		advance(logRepeatInterval)
 		if !s.allows("0") || !s.allows("new") {
 			t.Error("silent for ever")
 		}

@@ -25,19 +25,20 @@ func New(cfg Config) (*Node, error) {
 }
 
 // assemble creates the parts of a node in dependency order, and the Node last. Where two parts need each
-// other, the first one gets a placeholder, &later.x, which is filled in at the end (see [laterParts]).
+// other, the first one gets a placeholder, &later.x, which is filled in at the end (see
+// [partPlaceholders]).
 //
 // assemble starts nothing. [Node.start] opens the files and runs the parts. [Node.Run] stops the parts in
 // reverse order, after the node has handed over its owned chains, its vote and its leadership.
 func assemble(cfg Config) (*Node, error) {
-	var later laterParts
+	var later partPlaceholders
 	log := cfg.Logger.With("node", string(cfg.Node))
 	names := hostnames.New(cfg.Network)
 	cfg.Logger = log
 	cfg.Network = names
 	logThrottle := new(throttle)
-	disks := newDisks(cfg)
-	record := &ownerRecord{boot: cfg.Boot, owns: cfg.canOwn(), program: cfg.OwnProgram, disks: disks, log: log}
+	disks := newDiskChecker(cfg)
+	record := &ownerRecord{bootID: cfg.Boot, canOwn: cfg.canOwn(), hasProgram: cfg.OwnProgram, disks: disks, log: log}
 	historyStore := history.New(history.Config{SizeMax: cfg.HistoryBytes, Gate: cfg.Gate, Logger: log.Named("history")})
 
 	// These parts let the node join a cluster, take part in raft, and lead.
@@ -48,7 +49,7 @@ func assemble(cfg Config) (*Node, error) {
 	raft := newConsensus(cfg, port, disks, historyStore, &later.member, &later.gossip, &later.leader, &later.digests)
 	member := newMember(cfg, port, raft, record, logThrottle, &later.gossip, &later.leader)
 	c := core{cfg.Node, log, port, raft, member}
-	nodes := directory{cfg.Node, raft}
+	nodes := nodeDirectory{cfg.Node, raft}
 	volume := newAdapterVolume(cfg, raft.View)
 	cfg.Telemetry = volume.sample
 	gossip, telemetryStore, err := newGossip(cfg, c, names, nodes, &later.gossip)
@@ -59,7 +60,7 @@ func assemble(cfg Config) (*Node, error) {
 	services := serviceChecker{c, caller, names}
 	lead := newLeader(cfg, c, gossip, telemetryStore, services, &later.probes, &later.linkProbes)
 	conditions := &ownConditions{leader: lead}
-	certificate := &certificateWatch{core: c, state: cfg.Certificate, conditions: conditions}
+	certificate := &certificateMonitor{core: c, readState: cfg.Certificate, conditions: conditions}
 
 	// These parts hold copies and own chains.
 	tasks := copies.New(cfg.Node, port, raft, member)
@@ -68,19 +69,19 @@ func assemble(cfg Config) (*Node, error) {
 		return nil, err
 	}
 	inbox := leaderInbox{c, lead}
-	loads := newLoads(cfg, inbox)
+	loads := newLoadReporter(cfg, inbox)
 	replicaReports := newReplicaReporter(inbox)
 	driven := driverHost{c, &later.keeper, transport.NewCaller(port), disks, tasks, replicaReports, volume}
 	driver := newDriver(cfg, driven, record)
 	external := new(externalRunner)
-	health := health{disks, holder, driver, external}
-	leases, owners := newOwners(cfg, c, lead, health, certificate)
+	health := healthChecker{disks, holder, driver, external}
+	leases, owners := newOwnerSession(cfg, c, lead, health, certificate)
 	workers := &workerRelay{core: c, caller: transport.NewCaller(port), leader: lead}
 
 	// These parts monitor the node and its peers.
 	linkProbes := &linkProber{c, transport.NewCaller(port), lead, disks, conditions}
-	catchUps := &catchUps{core: c, leader: lead}
-	links := newLinks(cfg, linkView{c, gossip, certificate, conditions, catchUps}, nodes, linkProbes)
+	catchUps := &catchUpMonitor{core: c, leader: lead}
+	links := newLinkChecker(cfg, linkCheckHost{c, gossip, certificate, conditions, catchUps}, nodes, linkProbes)
 	scorers := &scorerNames{core: c, leader: lead, registry: cfg.Registry}
 	probes := &prober{c, caller, lead, health, certificate, links, scorers, catchUps, logThrottle}
 	ready := &readiness{core: c, catchUps: catchUps}
@@ -89,7 +90,7 @@ func assemble(cfg Config) (*Node, error) {
 	})
 
 	// Fill in the placeholders, now that all parts exist.
-	later.gatekeeper.gatekeeper = member
+	later.gatekeeper.streamAdmitter = member
 	later.member.joinState = member
 	later.addresses.addressBook = raft
 	later.gossip.gossiper = gossip
@@ -98,27 +99,30 @@ func assemble(cfg Config) (*Node, error) {
 	later.probes.probeSender = probes
 	later.linkProbes.linkProbeSender = linkProbes
 	if owners != nil {
-		later.keeper.ownership = owners.Keeper
+		later.keeper.ownershipTimer = owners.Keeper
 	}
 
 	failed, fail := context.WithCancelCause(context.Background())
 	killed, kill := context.WithCancel(context.Background())
 	return &Node{
-		cfg: cfg, core: c, names: names, disks: disks, nodes: nodes, gossip: gossip, telemetry: telemetryStore, leader: lead,
-		https: newTermTransport(port, nodes), pulls: port.NodeTransport(transport.KindPull, nodes.instanceOf),
-		lobby: newLobby(cfg),
+		cfg: cfg, core: c, hostNames: names, disks: disks, nodes: nodes, gossip: gossip,
+		telemetry: telemetryStore, leader: lead,
+		httpTransport: newTermAwareTransport(port, nodes),
+		pullTransport: port.NodeTransport(transport.KindPull, nodes.instanceOf),
+		lobby:         newLobby(cfg),
 
-		copies: tasks, holder: holder, driver: driver, external: external, record: record, leases: leases,
-		owners: owners, workers: workers, inbox: inbox, loads: loads, replicaReports: replicaReports,
+		copies: tasks, holder: holder, driver: driver, externalRunner: external, ownerRecord: record, leaseLink: leases,
+		ownerSession: owners, workers: workers, leaderInbox: inbox, loads: loads, replicaReports: replicaReports,
 
-		conditions: conditions, certificate: certificate, services: services, linkProbes: linkProbes, links: links,
-		scorers: scorers, catchUps: catchUps, probes: probes, ready: ready, digests: digests,
-		archive: archive{c, historyStore, ready, cfg.Metrics},
-		isolation: isolationWatch{
+		conditions: conditions, certificate: certificate, serviceChecker: services,
+		linkProbes: linkProbes, linkChecker: links,
+		scorers: scorers, catchUps: catchUps, prober: probes, readiness: ready, stateComparer: digests,
+		history: historyService{c, historyStore, ready, cfg.Metrics},
+		isolationMonitor: isolationMonitor{
 			c, cfg.Join, cfg.DataDir, cfg.Wrap.ClientConn != nil, names, conditions, logThrottle,
 		},
 
-		failed: failed, fail: fail, bound: make(chan struct{}),
-		killed: killed, kill: kill,
+		failedCtx: failed, markFailed: fail, portBound: make(chan struct{}),
+		killedCtx: killed, kill: kill,
 	}, nil
 }

@@ -35,47 +35,47 @@ type Node struct {
 
 	// The parts are made by assemble and run by start. None of them knows the Node.
 	core
-	names     *hostnames.Network
-	disks     *disks
-	nodes     directory
-	gossip    *gossip.Gossip
-	lobby     *lobby.Lobby
-	telemetry *telemetry.Store
-	leader    *leader.Loop
-	https     *termTransport
-	pulls     *transport.NodeTransport
+	hostNames     *hostnames.Network
+	disks         *diskChecker
+	nodes         nodeDirectory
+	gossip        *gossip.Gossip
+	lobby         *lobby.Lobby
+	telemetry     *telemetry.Store
+	leader        *leader.Loop
+	httpTransport *termAwareTransport
+	pullTransport *transport.NodeTransport
 
 	copies         *copies.Service
 	holder         *holder.Loop   // nil with an external runner or an adapter
 	driver         *driver.Driver // nil without an adapter
-	external       *externalRunner
-	record         *ownerRecord
-	leases         *nodesession.Link
-	owners         *nodesession.Session // nil without a service
+	externalRunner *externalRunner
+	ownerRecord    *ownerRecord
+	leaseLink      *nodesession.Link
+	ownerSession   *nodesession.Session // nil without a service
 	workers        *workerRelay
-	inbox          leaderInbox
+	leaderInbox    leaderInbox
 	loads          *telemetry.Loads
 	replicaReports *standings.Sender
 
-	conditions  *ownConditions
-	certificate *certificateWatch
-	services    serviceChecker
-	linkProbes  *linkProber
-	links       *links.Checker
-	isolation   isolationWatch
-	scorers     *scorerNames
-	catchUps    *catchUps
-	probes      *prober
-	ready       *readiness
-	digests     *digest.Comparer
-	archive     archive
+	conditions       *ownConditions
+	certificate      *certificateMonitor
+	serviceChecker   serviceChecker
+	linkProbes       *linkProber
+	linkChecker      *links.Checker
+	isolationMonitor isolationMonitor
+	scorers          *scorerNames
+	catchUps         *catchUpMonitor
+	prober           *prober
+	readiness        *readiness
+	stateComparer    *digest.Comparer
+	history          historyService
 
-	ran    atomic.Bool
-	failed context.Context
-	fail   context.CancelCauseFunc
-	bound  chan struct{}   // closed once the node port is bound
-	killed context.Context // ended by kill
-	kill   context.CancelFunc
+	runCalled  atomic.Bool
+	failedCtx  context.Context
+	markFailed context.CancelCauseFunc
+	portBound  chan struct{}   // closed once the node port is bound
+	killedCtx  context.Context // cancelled by Kill
+	kill       context.CancelFunc
 }
 
 // Run opens the data directory, starts all parts and runs until ctx ends; then it stops everything and
@@ -83,13 +83,13 @@ type Node struct {
 // one. If the node fails earlier, Run returns the cause, and the process should exit. Run also returns an
 // error within seconds if a part does not stop, such as on a disk that hangs.
 func (n *Node) Run(ctx context.Context) error {
-	if !n.ran.CompareAndSwap(false, true) {
+	if !n.runCalled.CompareAndSwap(false, true) {
 		return errors.New("cluster: Run called twice")
 	}
-	parts := newGroup(n.log)
+	parts := newPartGroup(n.log)
 	err := n.start(ctx, parts)
 	if err == nil {
-		err = n.wait(ctx, parts)
+		err = n.waitForStop(ctx, parts)
 	} else if ctx.Err() != nil && errors.Is(err, ctx.Err()) {
 		n.log.Info("stopping: shut down during startup")
 		err = nil
@@ -97,16 +97,16 @@ func (n *Node) Run(ctx context.Context) error {
 	limit := stopTimeout
 	if err == nil {
 		n.consensus.RefuseVote()
-		n.YieldOwned(n.killed)
+		n.YieldOwned(n.killedCtx)
 		n.handOverVote()
 		n.handOverLeadership()
 	} else if !errors.Is(err, errKilled) {
-		n.fail(err)
+		n.markFailed(err)
 		limit = failedStopTimeout
 	}
 	n.port.CloseStreams(transport.KindHTTP)
-	n.https.CloseIdleConnections()
-	n.pulls.CloseIdleConnections()
+	n.httpTransport.CloseIdleConnections()
+	n.pullTransport.CloseIdleConnections()
 	if errors.Is(err, errKilled) {
 		err = nil
 	}
@@ -130,18 +130,18 @@ const (
 
 // Failed returns a context that ends as soon as the node has failed, before Run has stopped its
 // parts. [context.Cause] returns why.
-func (n *Node) Failed() context.Context { return n.failed }
+func (n *Node) Failed() context.Context { return n.failedCtx }
 
-// wait returns nil when ctx ends, or the error that ends the node earlier.
-func (n *Node) wait(ctx context.Context, parts *group) (err error) {
+// waitForStop returns nil when ctx ends, or the error that ends the node earlier.
+func (n *Node) waitForStop(ctx context.Context, parts *partGroup) (err error) {
 	select {
 	case <-ctx.Done():
-	case <-n.killed.Done():
-	case err = <-parts.failed:
+	case <-n.killedCtx.Done():
+	case err = <-parts.firstError:
 	case err = <-n.member.Expelled():
 	}
 	switch {
-	case err == nil && n.killed.Err() != nil: // Kill wins if ctx has ended too
+	case err == nil && n.killedCtx.Err() != nil: // Kill wins if ctx has ended too
 		n.log.Info("stopping: killed")
 		return errKilled
 	case err == nil:
@@ -159,7 +159,7 @@ func (n *Node) Kill() { n.kill() }
 
 // Bound returns a channel that is closed once the node port is bound and Address is
 // known.
-func (n *Node) Bound() <-chan struct{} { return n.bound }
+func (n *Node) Bound() <-chan struct{} { return n.portBound }
 
 // Address returns the advertised node address, or "" before the port is bound.
 func (n *Node) Address() string { return n.port.AdvertiseAddr() }
@@ -189,8 +189,8 @@ func (n *Node) Restore(ctx context.Context, saved io.Reader, how RestoreOptions)
 	return n.consensus.Restore(ctx, saved, how)
 }
 
-// Transfer transfers leadership to another voter, or to one that raft chooses if to is "". The parameter
-// by names the requester in log messages.
+// Transfer transfers leadership to the given voter. If the node id is "", raft chooses the voter. The last
+// argument names the requester in log messages.
 func (n *Node) Transfer(ctx context.Context, to placement.NodeID, by string) error {
 	return n.consensus.Transfer(ctx, to, by)
 }
@@ -242,15 +242,15 @@ func (n *Node) Facts() placement.Facts { return n.telemetry.Facts() }
 // NodeTransport sends HTTP requests over the node port. The host of a URL is a node
 // address; the handler on that node's HTTPListener answers. A request fails unless it reaches
 // the node that [transport.ForNode] names, or else the member that is known to have the address.
-func (n *Node) NodeTransport() http.RoundTripper { return n.https }
+func (n *Node) NodeTransport() http.RoundTripper { return n.httpTransport }
 
 // HTTPListener accepts the requests that other nodes send with NodeTransport.
 func (n *Node) HTTPListener() net.Listener {
-	return hurryingListener{Listener: n.port.Accept(transport.KindHTTP), hurry: n.consensus.Hurry}
+	return notifyingListener{Listener: n.port.Accept(transport.KindHTTP), onRead: n.consensus.Hurry}
 }
 
 // PullTransport sends HTTP requests for content over the node port, as NodeTransport does.
-func (n *Node) PullTransport() http.RoundTripper { return n.pulls }
+func (n *Node) PullTransport() http.RoundTripper { return n.pullTransport }
 
 // PullListener accepts the requests that other nodes send with PullTransport.
 func (n *Node) PullListener() net.Listener { return n.port.Accept(transport.KindPull) }

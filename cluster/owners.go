@@ -18,10 +18,10 @@ import (
 // canOwn reports whether the node has a service that owns chains.
 func (c Config) canOwn() bool { return c.Own != nil || c.Adapter != nil }
 
-// newOwners creates the parts that renew leases, and run the node's service for the chains that it owns.
+// newOwnerSession creates the parts that renew leases, and run the node's service for the chains that it owns.
 // With an adapter, the driver is that service. Without a service, the session is nil.
-func newOwners(
-	cfg Config, c core, lead *leader.Loop, h health, certificate *certificateWatch,
+func newOwnerSession(
+	cfg Config, c core, lead *leader.Loop, h healthChecker, certificate *certificateMonitor,
 ) (*nodesession.Link, *nodesession.Session) {
 	own, down := cfg.Own, cfg.OwnDown
 	if h.driver != nil {
@@ -29,7 +29,7 @@ func newOwners(
 	}
 	leases := &nodesession.Link{
 		Node: c.id, Consensus: c.consensus, Member: c.member, Leader: lead, Caller: transport.NewCaller(c.port),
-		Probe: h.checkForLease, Down: down, Retiring: &certificate.retiring, ServiceCheck: cfg.ServiceCheck,
+		Probe: h.checkForLease, Down: down, Retiring: &certificate.expiresSoon, ServiceCheck: cfg.ServiceCheck,
 	}
 	if own == nil {
 		return leases, nil
@@ -41,20 +41,20 @@ func newOwners(
 // the record can prove that the previous process has ended. Its chains then get new owners without waiting
 // for its lease to expire.
 type ownerRecord struct {
-	boot    string // see [Config.Boot]
-	owns    bool
-	program bool // see [Config.OwnProgram]
-	disks   *disks
-	log     hclog.Logger
+	bootID     string // see [Config.Boot]
+	canOwn     bool
+	hasProgram bool // see [Config.OwnProgram]
+	disks      *diskChecker
+	log        hclog.Logger
 
-	ended placement.Incarnation // set before the parts that read it start
+	endedProcess placement.Incarnation // set before the parts that read it start
 }
 
-// predecessor returns the earlier process that is known to have ended, or 0.
-func (o *ownerRecord) predecessor() placement.Incarnation { return o.ended }
+// endedPredecessor returns the earlier process that is known to have ended, or 0.
+func (o *ownerRecord) endedPredecessor() placement.Incarnation { return o.endedProcess }
 
-// programEndTimeout limits how long a node that starts waits until the program of its
-// predecessor has been killed. Usually this takes milliseconds.
+// programEndTimeout limits how long a starting node waits for the previous agent's service program to be
+// killed. Usually this takes milliseconds.
 const programEndTimeout = 5 * time.Second
 
 // findEndedOwner returns the previous process of this data directory that could own chains, if that
@@ -65,7 +65,7 @@ const programEndTimeout = 5 * time.Second
 // its chains. If the process had a separate service program, that program must have ended as well.
 func (o *ownerRecord) findEndedOwner(ctx context.Context, dir *datadir.Dir) placement.Incarnation {
 	last, err := dir.Owner()
-	if err != nil || o.boot == "" || last.Boot != o.boot {
+	if err != nil || o.bootID == "" || last.Boot != o.bootID {
 		return 0
 	}
 	if !last.Program {
@@ -73,9 +73,9 @@ func (o *ownerRecord) findEndedOwner(ctx context.Context, dir *datadir.Dir) plac
 	}
 	ctx, cancel := context.WithTimeout(ctx, programEndTimeout)
 	defer cancel()
-	ended, err := dir.ProgramEnded(o.boot)
+	ended, err := dir.ProgramEnded(o.bootID)
 	for errors.Is(err, datadir.ErrInUse) && wait.Sleep(ctx, 10*time.Millisecond) {
-		ended, err = dir.ProgramEnded(o.boot)
+		ended, err = dir.ProgramEnded(o.bootID)
 	}
 	if !ended {
 		o.log.Warn("the program of the last agent may still run: its chains are free when their lease has expired",
@@ -88,10 +88,10 @@ func (o *ownerRecord) findEndedOwner(ctx context.Context, dir *datadir.Dir) plac
 // storeOwner records that this process may own chains. If it cannot, the next process must
 // wait until the lease of this one has expired.
 func (o *ownerRecord) storeOwner(process placement.Incarnation) {
-	if !o.owns || o.boot == "" {
+	if !o.canOwn || o.bootID == "" {
 		return
 	}
-	owner := datadir.Owner{Boot: o.boot, Incarnation: process, Program: o.program}
+	owner := datadir.Owner{Boot: o.bootID, Incarnation: process, Program: o.hasProgram}
 	if err := o.disks.dir.Load().SetOwner(owner); err != nil {
 		o.log.Warn("cannot record this process: after a crash, its chains are free only when the lease has expired",
 			"error", err)
@@ -100,10 +100,10 @@ func (o *ownerRecord) storeOwner(process placement.Incarnation) {
 
 // Owned returns the token with which this node owns a chain now.
 func (n *Node) Owned(chain placement.ChainID) (token placement.Token, ok bool) {
-	if n.owners == nil {
+	if n.ownerSession == nil {
 		return 0, false
 	}
-	return n.owners.Keeper.Owned(chain)
+	return n.ownerSession.Keeper.Owned(chain)
 }
 
 // Serves is like Owned. For a database, the copy must also accept clients (docs/internals/rules.md#r3),
@@ -115,14 +115,15 @@ func (n *Node) Serves(chain placement.ChainID) (token placement.Token, ok bool) 
 	return token, ok
 }
 
-// PromiseOwned returns until when this node certainly owns a chain under a token, by
-// Config.Awake, but not later than limit. It returns 0 if the node does not own it. Until then, no other
-// node owns the chain, unless Own returns.
+// PromiseOwned returns the time up to which this node is certain to own a chain under the given token, or 0
+// if it does not own the chain. The time is on the clock Config.Awake, and is capped at the given limit.
+//
+// Another node can own the chain before that time only if the call of Config.Own returns.
 func (n *Node) PromiseOwned(chain placement.ChainID, token placement.Token, limit time.Duration) time.Duration {
-	if n.owners == nil {
+	if n.ownerSession == nil {
 		return 0
 	}
-	return n.owners.Keeper.Promise(chain, token, limit)
+	return n.ownerSession.Keeper.Promise(chain, token, limit)
 }
 
 // yieldTimeout limits how long a stopping node waits until other nodes own its chains. Usually the wait is
@@ -134,10 +135,10 @@ const yieldTimeout = 20 * time.Second
 // it. After that, the service can close its port. Run does this before it stops; call it earlier if the
 // service needs the node to finish its last requests. Further calls wait for the first one.
 func (n *Node) YieldOwned(ctx context.Context) {
-	if n.owners == nil {
+	if n.ownerSession == nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, yieldTimeout)
 	defer cancel()
-	n.owners.Keeper.Stop(ctx)
+	n.ownerSession.Keeper.Stop(ctx)
 }

@@ -14,9 +14,9 @@ import (
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
-// checkTimeout limits a node's own health check. It is a little shorter than the leader's probe timeout,
+// healthCheckTimeout limits a node's own health check. It is a little shorter than the leader's probe timeout,
 // so that the answer can tell the leader what hangs.
-const checkTimeout = 900 * time.Millisecond
+const healthCheckTimeout = 900 * time.Millisecond
 
 // prober sends health probes while this node leads, and answers the probes that it receives. A probe also
 // carries the leader's commit index and clock, the lagging followers, and the names of the voters'
@@ -25,11 +25,11 @@ type prober struct {
 	core
 	caller      *transport.Caller
 	leader      *leader.Loop
-	health      health
-	certificate *certificateWatch
+	health      healthChecker
+	certificate *certificateMonitor
 	links       *links.Checker
 	scorers     *scorerNames
-	catchUps    *catchUps
+	catchUps    *catchUpMonitor
 	logThrottle *throttle
 }
 
@@ -81,15 +81,15 @@ func (p *prober) answerProbe(
 		p.scorers.replace(*asked.Scorers)
 	}
 	p.scorers.storeReport(asked.ScorerReport)
-	p.catchUps.reported.Store(&reportedCatchUps{asked.CatchingUp, time.Now()})
-	checking, cancel := context.WithTimeout(ctx, checkTimeout)
+	p.catchUps.leaderReport.Store(&reportedCatchUps{asked.CatchingUp, time.Now()})
+	checking, cancel := context.WithTimeout(ctx, healthCheckTimeout)
 	defer cancel()
-	err := p.certificate.check()
+	err := p.certificate.checkUsable()
 	if err == nil {
 		err = p.health.checkForProbe(checking)
 	}
 	if err != nil {
-		err = p.health.disks.explainCheck(err)
+		err = p.health.disks.explainCheckError(err)
 		if ctx.Err() == nil && p.logThrottle.allows("own check") {
 			p.log.Warn("this node cannot work", "error", err)
 		}
@@ -102,23 +102,27 @@ func (p *prober) answerProbe(
 	}, nil
 }
 
-// health checks whether this process can work.
-type health struct {
-	disks    *disks
-	holder   *holder.Loop   // nil with an external runner or an adapter
-	driver   *driver.Driver // nil without an adapter
-	external *externalRunner
+// healthChecker checks whether this process can work.
+type healthChecker struct {
+	disks          *diskChecker
+	holder         *holder.Loop   // nil with an external runner or an adapter
+	driver         *driver.Driver // nil without an adapter
+	externalRunner *externalRunner
 }
 
 // checkForProbe runs the health check for the leader's probe.
-func (h health) checkForProbe(ctx context.Context) error { return h.check(ctx, h.disks.checkData) }
+func (h healthChecker) checkForProbe(ctx context.Context) error {
+	return h.check(ctx, h.disks.checkDataDir)
+}
 
 // checkForLease runs the health check before the node renews its lease. Without a holder loop, it writes
 // to another file than checkForProbe, so that the two checks do not wait for each other.
-func (h health) checkForLease(ctx context.Context) error { return h.check(ctx, h.disks.checkWrite) }
+func (h healthChecker) checkForLease(ctx context.Context) error {
+	return h.check(ctx, h.disks.checkWrite)
+}
 
 // check checks the disk and whatever manages the copies. The holder loop checks the disk itself.
-func (h health) check(ctx context.Context, disk func(context.Context) error) error {
+func (h healthChecker) check(ctx context.Context, disk func(context.Context) error) error {
 	if h.holder != nil {
 		return h.holder.Probe(ctx)
 	}
@@ -128,5 +132,5 @@ func (h health) check(ctx context.Context, disk func(context.Context) error) err
 	if h.driver != nil {
 		return h.driver.Check()
 	}
-	return h.external.check()
+	return h.externalRunner.checkActive()
 }

@@ -10,64 +10,65 @@ import (
 	"github.com/holdfast-cluster/holdfast/internal/sys/beat"
 )
 
-// Thresholds and intervals for detecting that a node lags behind the leader. Entries differ too much in
-// size for their number to say how far behind a node is, so time decides.
+// Thresholds and intervals for detecting that a node lags behind the leader. Lag is measured in time, not
+// in entries, because entries vary widely in size.
 const (
-	behindAfter  = 3 * time.Second // a node is behind if it lacks an entry committed this long ago
-	compareEvery = time.Second
-	compareEarly = 100 * time.Millisecond // replaces compareEvery until the node is ready
-	lagWarnAfter = 10 * time.Second       // the leader logs a follower that lacks an entry for so long
-	lagWarnEvery = time.Minute            // how often the leader repeats that warning
+	behindAfter          = 3 * time.Second // a node is behind if it lacks an entry committed this long ago
+	lagCheckEvery        = time.Second
+	startupLagCheckEvery = 100 * time.Millisecond // replaces lagCheckEvery until the node is ready
+	lagWarnAfter         = 10 * time.Second       // the leader logs a follower that lacks an entry for so long
+	lagWarnEvery         = time.Minute            // how often the leader repeats that warning
 )
 
 // readiness says whether this node keeps up with the log.
 type readiness struct {
 	core
-	catchUps *catchUps
+	catchUps *catchUpMonitor
 
-	mu     sync.Mutex
-	ready  bool
-	behind string
+	mu             sync.Mutex
+	ready          bool
+	lagDescription string
 }
 
 func (r *readiness) get() (ready bool, behind string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.ready, r.behind
+	return r.ready, r.lagDescription
 }
 
 func (r *readiness) set(ready bool, behind string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.ready, r.behind = ready, behind
+	r.ready, r.lagDescription = ready, behind
 }
 
 // awaitCaughtUp waits until this node is not behind the leader, or ctx ends.
 func (r *readiness) awaitCaughtUp(ctx context.Context) {
 	for {
 		_, behind := r.get()
-		if behind == "" || !wait.Sleep(ctx, compareEarly) {
+		if behind == "" || !wait.Sleep(ctx, startupLagCheckEvery) {
 			return
 		}
 	}
 }
 
-// backlog lists the commit indexes that a node has not reached yet, oldest first.
-type backlog []pendingIndex
+// commitBacklog lists the commit indexes that a node has not reached yet, oldest first.
+type commitBacklog []pendingIndex
 
-// pendingIndex is a commit index, and since when it has been known.
+// pendingIndex is a commit index that a node has not reached yet.
 type pendingIndex struct {
-	index uint64
-	since time.Time
+	index      uint64
+	knownSince time.Time
 }
 
-// backlogMax limits the length of a backlog. Indexes that do not fit are added later, which understates their age.
-const backlogMax = 1024
+// commitBacklogMax limits the length of a commitBacklog. While the backlog is full, new commit indexes are
+// recorded late, so their age is underestimated.
+const commitBacklogMax = 1024
 
-// update adds the present commit index and drops those that the node has reached. It returns for how
-// long the oldest remaining one has been known, or 0.
-func (b *backlog) update(committed uint64, reached func(index uint64) bool) time.Duration {
-	if n := len(*b); n == 0 || n < backlogMax && (*b)[n-1].index < committed {
+// update adds the current commit index, and drops the indexes that the node has reached. It returns the age
+// of the oldest remaining index, or 0 if none remains.
+func (b *commitBacklog) update(committed uint64, reached func(index uint64) bool) time.Duration {
+	if n := len(*b); n == 0 || n < commitBacklogMax && (*b)[n-1].index < committed {
 		*b = append(*b, pendingIndex{committed, time.Now()})
 	}
 	for len(*b) > 0 && reached((*b)[0].index) {
@@ -76,15 +77,15 @@ func (b *backlog) update(committed uint64, reached func(index uint64) bool) time
 	if len(*b) == 0 {
 		return 0
 	}
-	return time.Since((*b)[0].since)
+	return time.Since((*b)[0].knownSince)
 }
 
-// watch compares the local state with the leader's commit index until ctx ends.
-func (r *readiness) watch(ctx context.Context) error {
-	var pending backlog
+// watchOwnLag compares the local state with the leader's commit index until ctx ends.
+func (r *readiness) watchOwnLag(ctx context.Context) error {
+	var pending commitBacklog
 	var ready, late bool
-	var compared [2]uint64 // the indexes of the last comparison
-	for every := compareEarly; beat.Wait(ctx, every); {
+	var compared [2]uint64 // the committed and applied indexes at the last check
+	for every := startupLagCheckEvery; beat.Wait(ctx, every); {
 		committed, applied := r.consensus.Committed(), r.consensus.View().Index
 		indexes := [2]uint64{committed, applied}
 		if ready && len(pending) == 0 && indexes == compared {
@@ -93,11 +94,11 @@ func (r *readiness) watch(ctx context.Context) error {
 		compared = indexes
 		age, wasLate := pending.update(committed, r.consensus.HasApplied), late
 		late = age >= behindAfter
-		ready = ready || r.hasAppliedOwnStart()
+		ready = ready || r.hasAppliedRegistration()
 		behind := ""
 		if late || !ready && len(pending) > 0 {
 			behind = fmt.Sprintf("the node is %v behind the leader: it has applied the log up to index %d of %d", age.Round(time.Second), applied, committed)
-			behind += r.catchUps.ownProgress()
+			behind += r.catchUps.describeOwnProgress()
 		}
 		r.set(ready, behind)
 		switch {
@@ -108,34 +109,34 @@ func (r *readiness) watch(ctx context.Context) error {
 			r.log.Info("this node has caught up with the leader", "applied", applied)
 		}
 		if ready {
-			every = compareEvery
+			every = lagCheckEvery
 		}
 	}
 	return nil
 }
 
-// hasAppliedOwnStart reports whether this node has applied the entry that registered this process, and so
+// hasAppliedRegistration reports whether this node has applied the entry that registered this process, and so
 // every entry that was committed before the process started. Reaching the leader's commit index does not
 // prove that: the first request from the leader may be the retry of an old one, with an old commit index.
-func (r *readiness) hasAppliedOwnStart() bool {
+func (r *readiness) hasAppliedRegistration() bool {
 	self, own := r.consensus.View().Node(r.id), r.member.Incarnation()
 	return own != 0 && self != nil && self.Incarnation == own
 }
 
 // followerLag is what the leader knows about a follower that answers its probes.
 type followerLag struct {
-	pending backlog
-	logged  time.Time // when it was last logged as behind; zero while it keeps up
+	pending  commitBacklog
+	warnedAt time.Time // when it was last logged as behind; zero while it keeps up
 }
 
 // watchFollowers records and logs the followers that answer this leader but do not catch up, until ctx ends.
-func (t *catchUps) watchFollowers(ctx context.Context) error {
+func (t *catchUpMonitor) watchFollowers(ctx context.Context) error {
 	lags := map[string]followerLag{} // by instance
-	for beat.Wait(ctx, compareEvery) {
+	for beat.Wait(ctx, lagCheckEvery) {
 		before := lags
 		lags = map[string]followerLag{}
 		if !t.consensus.IsLeader() {
-			t.lagging.Store(nil)
+			t.laggingByProbe.Store(nil)
 			continue
 		}
 		var lagging []CatchUp
@@ -145,17 +146,17 @@ func (t *catchUps) watchFollowers(ctx context.Context) error {
 				continue
 			}
 			lag := before[p.Instance]
-			// The age is as of the follower's last answer.
+			// Subtract the time since the follower's last answer, because it may have caught up since.
 			age := lag.pending.update(committed, func(index uint64) bool { return p.Match >= index }) - p.Answered
 			noSnapshot := t.consensus.LacksSnapshotFor(p.Match)
 			switch {
-			case noSnapshot: // the fault is the leader's
-			case age >= lagWarnAfter && time.Since(lag.logged) >= lagWarnEvery:
-				lag.logged = time.Now()
+			case noSnapshot: // do not blame the follower: the leader cannot read its own snapshot
+			case age >= lagWarnAfter && time.Since(lag.warnedAt) >= lagWarnEvery:
+				lag.warnedAt = time.Now()
 				t.log.Warn("a follower does not keep up with the log: check its link and its disk",
 					"follower", p.Node, "behind", age.Round(time.Second), "index", p.Match, "committed", committed)
-			case age < behindAfter && !lag.logged.IsZero():
-				lag.logged = time.Time{}
+			case age < behindAfter && !lag.warnedAt.IsZero():
+				lag.warnedAt = time.Time{}
 				t.log.Info("a follower has caught up", "follower", p.Node, "index", p.Match)
 			}
 			lags[p.Instance] = lag
@@ -164,7 +165,7 @@ func (t *catchUps) watchFollowers(ctx context.Context) error {
 				lagging = append(lagging, CatchUp{Node: p.Node, Instance: p.Instance, Entries: entries})
 			}
 		}
-		t.lagging.Store(&lagging)
+		t.laggingByProbe.Store(&lagging)
 	}
 	return nil
 }

@@ -18,15 +18,15 @@ type scorerNames struct {
 	core
 	leader   *leader.Loop
 	registry *scheduler.Registry
-	own      guard.Namer
+	ownNamer guard.Namer
 
-	mu         sync.Mutex
-	names      map[placement.NodeID]string
-	report     scoring.Report // the faults of the leader's scorer, from the last probe
-	reportedAt time.Time      // when that probe arrived
+	mu          sync.Mutex
+	names       map[placement.NodeID]string
+	faultReport scoring.Report // the faults of the leader's scorer, from the last probe
+	reportedAt  time.Time      // when that probe arrived
 }
 
-func (s *scorerNames) ownName() string { return s.own.Name(s.registry) }
+func (s *scorerNames) ownName() string { return s.ownNamer.Name(s.registry) }
 
 func (s *scorerNames) get(node placement.NodeID) string {
 	s.mu.Lock()
@@ -70,16 +70,16 @@ func (s *scorerNames) namesOfVoters() map[placement.NodeID]string {
 	return names
 }
 
-// scorerReportTTL is how long a node shows what the leader has told it about the scorer.
+// scorerReportTTL is how long a follower keeps reporting the scorer faults from the leader's last probe.
 const scorerReportTTL = 10 * time.Second
 
 // storeReport stores the scorer faults that the leader's probe has reported. report is nil if there are none.
 func (s *scorerNames) storeReport(report *scoring.Report) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.report = scoring.Report{}
+	s.faultReport = scoring.Report{}
 	if report != nil {
-		s.report = *report
+		s.faultReport = *report
 	}
 	s.reportedAt = time.Now()
 }
@@ -96,5 +96,5 @@ func (s *scorerNames) faults() scoring.Report {
 	if time.Since(s.reportedAt) > scorerReportTTL {
 		return scoring.Report{}
 	}
-	return s.report
+	return s.faultReport
 }

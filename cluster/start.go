@@ -19,25 +19,25 @@ import (
 
 // start opens and starts all parts in order. If it fails, the caller stops those that
 // have started.
-func (n *Node) start(ctx context.Context, parts *group) error {
+func (n *Node) start(ctx context.Context, parts *partGroup) error {
 	dir, err := n.openDir(parts)
 	if err != nil {
 		return err
 	}
-	n.names.Remember(dir.Names())
-	parts.addCloser("host names", n.names.Close)
-	n.record.ended = n.record.findEndedOwner(ctx, dir)
+	n.hostNames.Remember(dir.Names())
+	parts.addCloser("host names", n.hostNames.Close)
+	n.ownerRecord.endedProcess = n.ownerRecord.findEndedOwner(ctx, dir)
 	if err := n.port.Bind(); err != nil {
 		return err
 	}
-	close(n.bound)
+	close(n.portBound)
 	if err := n.gossip.UpdateMeta(n.gossipMeta()); err != nil { // fail before joining if the metadata is too large
 		return err
 	}
 	n.log.Info("starting", "address", n.Address(), "cluster", n.cfg.Cluster, "cluster_id", n.member.ClusterID(), "instance", n.member.Instance(),
 		"expect", n.cfg.BootstrapExpect, "join", n.cfg.Join, "profile", n.cfg.Profile, "data", n.cfg.DataDir)
 	parts.run("node port", n.port.Run)
-	n.archive.open(dir, parts)
+	n.history.open(dir, parts)
 	if err := n.consensus.Open(dir); err != nil {
 		return err
 	}
@@ -48,7 +48,7 @@ func (n *Node) start(ctx context.Context, parts *group) error {
 	if err := n.member.Open(dir); err != nil {
 		return err
 	}
-	n.external.addOpen(0) // start the timeout for an external runner's first request
+	n.externalRunner.addInFlight(0) // start the timeout for an external runner's first request
 	n.disks.dir.Store(dir)
 	n.runParts(dir, parts)
 	return ctx.Err()
@@ -56,9 +56,9 @@ func (n *Node) start(ctx context.Context, parts *group) error {
 
 // runParts starts a goroutine for each part. The group stops them in reverse order, and then closes the
 // files that [Node.start] has opened.
-func (n *Node) runParts(dir *datadir.Dir, parts *group) {
+func (n *Node) runParts(dir *datadir.Dir, parts *partGroup) {
 	parts.run("raft log and state", n.consensus.Watch)
-	parts.run("own name", n.watchNames)
+	parts.run("own name", n.watchHostNames)
 	parts.run("addresses", n.consensus.Locate)
 	parts.run("membership", n.withLobby(n.member.Run))
 	parts.run("rpc", func(ctx context.Context) error {
@@ -80,8 +80,8 @@ func (n *Node) runParts(dir *datadir.Dir, parts *group) {
 		})
 		parts.run("adapter", n.driver.Run)
 	}
-	if n.owners != nil {
-		parts.run("owned chains", n.owners.Run)
+	if n.ownerSession != nil {
+		parts.run("owned chains", n.ownerSession.Run)
 	}
 	parts.run("loads of chains", n.loads.Run)
 	if n.cfg.Adapter != nil {
@@ -96,18 +96,18 @@ func (n *Node) runParts(dir *datadir.Dir, parts *group) {
 	parts.run("timers", n.consensus.WatchTimers)
 	parts.run("elections", n.consensus.WatchElections)
 	parts.run("leader probe", n.consensus.WatchLeader)
-	parts.run("links to the leader", n.links.WatchLeader)
-	parts.run("gossip packets", n.links.WatchGossip)
-	parts.run("seeds and voters", n.isolation.run)
-	parts.run("missing history", n.archive.fill)
-	parts.run("comparison of states", n.digests.Run)
-	parts.run("majority's state", n.digests.Preserve)
+	parts.run("links to the leader", n.linkChecker.WatchLeader)
+	parts.run("gossip packets", n.linkChecker.WatchGossip)
+	parts.run("seeds and voters", n.isolationMonitor.run)
+	parts.run("missing history", n.history.fillGaps)
+	parts.run("comparison of states", n.stateComparer.Run)
+	parts.run("majority's state", n.stateComparer.Preserve)
 	if n.cfg.Certificate != nil {
 		parts.run("certificate", n.certificate.watchCertificate)
 	}
-	parts.run("readiness", n.ready.watch)
+	parts.run("readiness", n.readiness.watchOwnLag)
 	parts.run("slow followers", n.catchUps.watchFollowers)
-	parts.run("gauges", gauges{n.core, n.ready, n.cfg.Metrics}.run)
+	parts.run("gauges", gaugeUpdater{n.core, n.readiness, n.cfg.Metrics}.run)
 }
 
 // Check reports problems that would otherwise end Run only after a slow start: a data
@@ -132,15 +132,15 @@ func (n *Node) Check() error {
 }
 
 // openDir locks and checks the data directory.
-func (n *Node) openDir(parts *group) (*datadir.Dir, error) {
+func (n *Node) openDir(parts *partGroup) (*datadir.Dir, error) {
 	dir, err := datadir.Open(n.cfg.DataDir, datadir.Options{Gate: n.cfg.Gate})
 	if err != nil {
 		return nil, err
 	}
 	parts.addCloser("data directory", func() {
 		dir.Volume().Stop(diskStopTimeout)
-		n.disks.contents.Stop(diskStopTimeout)
-		n.disks.leases.Stop(diskStopTimeout)
+		n.disks.contentVolume.Stop(diskStopTimeout)
+		n.disks.leaseVolume.Stop(diskStopTimeout)
 		if err := dir.Close(); err != nil {
 			n.log.Error("close the data directory", "error", err)
 		}
@@ -148,10 +148,10 @@ func (n *Node) openDir(parts *group) (*datadir.Dir, error) {
 	return dir, n.member.Bind(dir)
 }
 
-// watchNames keeps resolving this node's advertised host name, and reports host names that do not resolve
+// watchHostNames keeps resolving this node's advertised host name, and reports host names that do not resolve
 // as they should.
-func (n *Node) watchNames(ctx context.Context) error {
-	return n.names.Watch(ctx, hostnames.Config{
+func (n *Node) watchHostNames(ctx context.Context) error {
+	return n.hostNames.Watch(ctx, hostnames.Config{
 		Port: n.port, Listen: n.cfg.Listen, Seeds: n.cfg.Join, Dir: n.disks.dir.Load(), Logger: n.log,
 		Peers: n.nodes.aliveAddresses, Services: n.nodes.serviceAddresses,
 		Report: func(why string) { n.conditions.report(placement.ConditionName, why) },
@@ -188,23 +188,23 @@ func (n *Node) newRPCServer() *rpc.Server {
 			rpc.MethodStopping:  rpc.Handle(n.leader.AnswerStopping),
 			rpc.MethodReport:    rpc.Handle(n.copies.AnswerReport),
 			rpc.MethodAwait:     rpc.Handle(n.copies.AnswerAwait),
-			rpc.MethodProbe:     rpc.Handle(n.probes.answerProbe),
+			rpc.MethodProbe:     rpc.Handle(n.prober.answerProbe),
 			rpc.MethodEcho:      rpc.Handle(n.linkProbes.answerLinkProbe),
 			rpc.MethodTerm:      rpc.Handle(n.consensus.AnswerTerm),
 			rpc.MethodHeartbeat: rpc.Handle(n.member.AnswerHeartbeat),
 			rpc.MethodContact:   rpc.Handle(n.leader.AnswerContact),
-			rpc.MethodHistory:   rpc.Handle(n.archive.answerHistory),
-			rpc.MethodLease:     rpc.Handle(n.leases.AnswerRenew),
-			rpc.MethodRelease:   rpc.Handle(n.leases.AnswerRelease),
-			rpc.MethodCheck:     rpc.Handle(n.services.answerCheck),
-			rpc.MethodLoad:      rpc.Handle(n.inbox.answerLoads),
+			rpc.MethodHistory:   rpc.Handle(n.history.answerHistory),
+			rpc.MethodLease:     rpc.Handle(n.leaseLink.AnswerRenew),
+			rpc.MethodRelease:   rpc.Handle(n.leaseLink.AnswerRelease),
+			rpc.MethodCheck:     rpc.Handle(n.serviceChecker.answerCheck),
+			rpc.MethodLoad:      rpc.Handle(n.leaderInbox.answerLoads),
 			rpc.MethodSync:      rpc.Handle(n.workers.answerSync),
 			rpc.MethodSpecs:     rpc.Handle(n.disks.answerSpecs),
-			standings.Method:    rpc.Handle(n.inbox.answerReplicaReports),
+			standings.Method:    rpc.Handle(n.leaderInbox.answerReplicaReports),
 			driver.RenewMethod:  answerRenewals(n.driver),
-			digest.MethodKeep:   rpc.Handle(n.digests.AnswerKeep),
-			digest.MethodSum:    rpc.Handle(n.digests.AnswerSum),
-			digest.MethodTell:   rpc.Handle(n.digests.AnswerTell),
+			digest.MethodKeep:   rpc.Handle(n.stateComparer.AnswerKeep),
+			digest.MethodSum:    rpc.Handle(n.stateComparer.AnswerSum),
+			digest.MethodTell:   rpc.Handle(n.stateComparer.AnswerTell),
 		},
 	}
 }

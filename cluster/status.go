@@ -21,7 +21,7 @@ type Status struct {
 	Node        placement.NodeID
 	Instance    string
 	ClusterID   string // "" until the node is a member
-	Ready       bool   // has applied everything that was committed when it announced itself
+	Ready       bool   // the node has applied all entries committed before this process registered
 	Incarnation placement.Incarnation
 	// Behind says how far the node is behind the leader, if it is not Ready yet or has fallen
 	// behind again. It is "" while the node keeps up, or knows of nothing that it lacks.
@@ -33,10 +33,10 @@ type Status struct {
 
 // Status returns the current status. It never blocks.
 func (n *Node) Status() Status {
-	ready, behind := n.ready.get()
+	ready, behind := n.readiness.get()
 	return Status{
 		Status: n.consensus.Status(), Node: n.cfg.Node, Instance: n.member.Instance(), ClusterID: n.member.ClusterID(),
-		Ready: ready, Incarnation: n.member.Incarnation(), Behind: behind, CutOff: n.links.CutOff(),
+		Ready: ready, Incarnation: n.member.Incarnation(), Behind: behind, CutOff: n.linkChecker.CutOff(),
 	}
 }
 
@@ -46,15 +46,15 @@ func (n *Node) JoinStatus() *membership.JoinStatus { return n.member.JoinStatus(
 // Incarnation returns the incarnation of this process, or 0 before it has announced itself.
 func (n *Node) Incarnation() placement.Incarnation { return n.member.Incarnation() }
 
-// LeaderTime returns the present cluster time, or Never if this node does not lead.
+// LeaderTime returns the current cluster time, or Never if this node does not lead.
 func (n *Node) LeaderTime() placement.Time { return n.leader.Now() }
 
-// ClusterTime returns the present cluster time as well as this node knows it: within 2 s while there
-// is a leader. It is never before the time of the view.
+// ClusterTime returns this node's estimate of the current cluster time. While there is a leader, the
+// estimate is accurate to 2 s. It is never earlier than the time of the given view.
 func (n *Node) ClusterTime(view *fsm.View) placement.Time { return n.leader.ClusterTime(view) }
 
 // ServiceHealth returns whether the service of a node is not running, and how many of its calls of
-// Own ignore the end of their context. Only the leader knows this.
+// Config.Own still run although their context was cancelled. Only the leader knows this.
 func (n *Node) ServiceHealth(node *placement.Node) (down bool, stuck int) {
 	last := n.leader.LastRenewal(node)
 	return last.Down, last.Stuck
@@ -86,8 +86,8 @@ func raftPeers(raft *consensus.Runtime, lead *leader.Loop) []Peer {
 	return peers
 }
 
-// Heard returns the nodes that this one hears by gossip now, including itself. It also works
-// without a leader.
+// Heard returns the nodes that are alive according to gossip, including this one. It also works without a
+// leader.
 func (n *Node) Heard() []placement.NodeID {
 	var alive []placement.NodeID
 	for _, m := range n.gossip.Members() {
@@ -102,8 +102,8 @@ func (n *Node) Heard() []placement.NodeID {
 // changed. To miss no change, call it before [Node.Status].
 func (n *Node) LeaderChanged() <-chan struct{} { return n.consensus.LeaderChanged() }
 
-// leaderPoll is how often WaitLeader polls, in case it is not notified.
-const leaderPoll = 100 * time.Millisecond
+// leaderPollEvery is how often WaitLeader polls, in case it is not notified.
+const leaderPollEvery = 100 * time.Millisecond
 
 // WaitLeader waits until a leader's first entry of its term has been applied on this
 // node.
@@ -116,7 +116,7 @@ func (n *Node) WaitLeader(ctx context.Context) (Leader, error) {
 				return *l, nil
 			}
 		}
-		timer := time.NewTimer(leaderPoll)
+		timer := time.NewTimer(leaderPollEvery)
 		select {
 		case <-ctx.Done():
 			timer.Stop()
@@ -129,21 +129,21 @@ func (n *Node) WaitLeader(ctx context.Context) (Leader, error) {
 	}
 }
 
-// gauges sets the metrics that describe the node at present.
-type gauges struct {
+// gaugeUpdater sets the metrics that describe the node at present.
+type gaugeUpdater struct {
 	core
-	ready   *readiness
-	metrics *Metrics
+	readiness *readiness
+	metrics   *Metrics
 }
 
 // Update intervals of the gauges.
 const (
-	gaugesEvery = time.Second
-	gaugesGap   = 100 * time.Millisecond // minimum between two updates for a changing view
+	gaugesEvery       = time.Second
+	gaugesIntervalMin = 100 * time.Millisecond // limits how often changes of the view cause an update
 )
 
 // run updates the gauges until ctx ends.
-func (g gauges) run(ctx context.Context) error {
+func (g gaugeUpdater) run(ctx context.Context) error {
 	m := g.metrics
 	for {
 		view, leaders, raft := g.consensus.View(), g.consensus.LeaderChanged(), g.consensus.Status()
@@ -171,7 +171,7 @@ func (g gauges) run(ctx context.Context) error {
 		}
 		m.Vacant.Set(vacant)
 		next := view.Next()
-		if ready, _ := g.ready.get(); ready {
+		if ready, _ := g.readiness.get(); ready {
 			next = nil
 		}
 		select {
@@ -180,7 +180,7 @@ func (g gauges) run(ctx context.Context) error {
 		case <-time.After(time.Until(beat.Next(ctx, gaugesEvery))):
 		case <-leaders:
 		case <-next:
-			wait.Sleep(ctx, gaugesGap)
+			wait.Sleep(ctx, gaugesIntervalMin)
 		}
 	}
 }

@@ -15,10 +15,10 @@ import (
 // Timeouts of a node that is stopping.
 const (
 	handOverTimeout = 5 * time.Second // for the leadership transfer
-	// leaderWait is how long a stopping voter looks for a leader that can reassign its vote. The wait is
+	// findLeaderTimeout is how long a stopping voter looks for a leader that can reassign its vote. The wait is
 	// short, because all other nodes may be stopping too.
-	leaderWait       = time.Second
-	leaderCheckEvery = 20 * time.Millisecond
+	findLeaderTimeout = time.Second
+	leaderCheckEvery  = 20 * time.Millisecond
 )
 
 // handOverVote asks the leader to give this node's vote to a standby (docs/internals/rules.md#s16).
@@ -27,18 +27,18 @@ const (
 // stop before the leader has replaced n1, and the cluster would lose its quorum although standbys are
 // running.
 func (n *Node) handOverVote() {
-	ctx, cancel := context.WithTimeout(n.killed, leader.StoppingTimeout)
+	ctx, cancel := context.WithTimeout(n.killedCtx, leader.StoppingTimeout)
 	defer cancel()
 	request := rpc.LeaveRequest{Node: n.id, Instance: n.member.Instance(), Incarnation: n.member.Incarnation()}
 	local := func(ctx context.Context, r rpc.LeaveRequest) (struct{}, error) {
 		return n.leader.AnswerStopping(ctx, transport.Identity{}, r)
 	}
-	for began := time.Now(); n.hasReplacement(); {
+	for began := time.Now(); n.canHandOverVote(); {
 		_, err := rpc.AskLeader(ctx, n.port, n.consensus, rpc.MethodStopping, request, local)
 		if err == nil {
 			return
 		}
-		if !isNotLeaderError(err) || time.Since(began) > leaderWait || !wait.Sleep(ctx, leaderCheckEvery) {
+		if !isNotLeaderError(err) || time.Since(began) > findLeaderTimeout || !wait.Sleep(ctx, leaderCheckEvery) {
 			n.log.Info("cannot hand over the vote", "error", err)
 			return
 		}
@@ -52,8 +52,8 @@ func isNotLeaderError(err error) bool {
 	return here || rpc.IsLeaderless(err) || rpc.LeaderHint(err) != ""
 }
 
-// hasReplacement reports whether this node has a vote to hand over, and a standby might take it.
-func (n *Node) hasReplacement() bool {
+// canHandOverVote reports whether this node has a vote to hand over, and a standby might take it.
+func (n *Node) canHandOverVote() bool {
 	view, votes, standby := n.View(), false, false
 	voters := 0
 	for _, s := range n.consensus.Servers() {
@@ -81,7 +81,7 @@ func (n *Node) handOverLeadership() {
 	if term == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(n.killed, handOverTimeout)
+	ctx, cancel := context.WithTimeout(n.killedCtx, handOverTimeout)
 	defer cancel()
 	if err := term.TransferLeadership(ctx, nil); err != nil {
 		n.log.Info("cannot transfer leadership", "error", err)

@@ -36,30 +36,30 @@ func (w *workerRelay) send(ctx context.Context, batch sessions.Batch) (sessions.
 		return w.answerSync(ctx, transport.Identity{}, batch)
 	default:
 		to := transport.Target{Instance: leader.Instance, Address: leader.Address}
-		return w.noteBacklog(rpc.CallTargetOften[sessions.Answer](ctx, w.caller, to, rpc.MethodSync, batch))
+		return w.recordBacklog(rpc.CallTargetOften[sessions.Answer](ctx, w.caller, to, rpc.MethodSync, batch))
 	}
 }
 
-// answerSync answers a server's batch. Only the leader can do this.
+// answerSync answers a batch of worker requests that a server has relayed. Only the leader can do this.
 func (w *workerRelay) answerSync(
 	ctx context.Context, _ transport.Identity, batch sessions.Batch,
 ) (sessions.Answer, error) {
 	if w.consensus.Serving(ctx) == nil {
 		return sessions.Answer{}, w.consensus.NotLeader()
 	}
-	return w.noteBacklog(w.leader.Sync(ctx, batch))
+	return w.recordBacklog(w.leader.Sync(ctx, batch))
 }
 
-// backlogValidFor is how long the backlog that the leader has last reported is used.
+// backlogValidFor is how long the leader's last report on late worker renewals stays valid.
 const backlogValidFor = 3 * time.Second
 
 // reportedBacklog is the backlog of renewals in the last answer that this node has sent or received.
 type reportedBacklog struct {
 	sessions.Backlog
-	at time.Time
+	receivedAt time.Time
 }
 
-func (w *workerRelay) noteBacklog(answer sessions.Answer, err error) (sessions.Answer, error) {
+func (w *workerRelay) recordBacklog(answer sessions.Answer, err error) (sessions.Answer, error) {
 	if err == nil {
 		w.backlog.Store(&reportedBacklog{answer.Backlog, time.Now()})
 	}
@@ -71,14 +71,14 @@ func (w *workerRelay) noteBacklog(answer sessions.Answer, err error) (sessions.A
 func (n *Node) WorkerBacklog() sessions.Backlog { return n.workers.lastBacklog() }
 
 func (w *workerRelay) lastBacklog() sessions.Backlog {
-	if heard := w.backlog.Load(); heard != nil && time.Since(heard.at) < backlogValidFor {
+	if heard := w.backlog.Load(); heard != nil && time.Since(heard.receivedAt) < backlogValidFor {
 		return heard.Backlog
 	}
 	return sessions.Backlog{}
 }
 
-// WorkerLateness returns how late the lease renewals of workers have been for some seconds, if the leader
-// refuses further workers for that reason. Only the leader knows this; other nodes return 0.
+// WorkerLateness returns how late the workers' lease renewals are, if the leader is refusing new workers
+// because of that delay. Only the leader knows this; other nodes return 0.
 func (n *Node) WorkerLateness() time.Duration { return n.leader.Workers().Late }
 
 // WhyPoolChain returns why a chain of a pool is vacant, or stays with its owner. Only the leader knows
@@ -88,8 +88,8 @@ func (n *Node) WhyPoolChain(chain placement.ChainID) string { return n.leader.Wh
 // WorkerRenewals returns how many leases of workers this node renews a second, as the leader.
 func (n *Node) WorkerRenewals() float64 { return n.leader.Workers().RenewalsPerSecond }
 
-// WorkerRenewed returns how long ago a worker last renewed its lease. ok is false unless this node
-// leads, and has renewed it in this term.
+// WorkerRenewed returns how long ago a worker last renewed its lease. ok is true only if this node leads
+// and has renewed that lease in the current term.
 func (n *Node) WorkerRenewed(session placement.Incarnation) (ago time.Duration, ok bool) {
 	return n.leader.SessionRenewed(session)
 }

@@ -25,7 +25,7 @@ func ReadLabel(contentDir string) (label Label, err error) {
 func WriteLabel(contentDir string, label Label) error {
 	line, err := json.Marshal(label)
 	if err == nil {
-		err = WriteFile(filepath.Join(contentDir, labelFile), seal(string(line)))
+		err = WriteFile(filepath.Join(contentDir, labelFile), addChecksum(string(line)))
 	}
 	if err != nil {
 		return fmt.Errorf("label the content directory %s: %w", contentDir, err)
@@ -36,16 +36,16 @@ func WriteLabel(contentDir string, label Label) error {
 // Content is what a node remembers about its content directory.
 type Content struct {
 	Label Label  `json:"label"`
-	Path  string `json:"path"` // where it was last; only for messages
+	Path  string `json:"path"` // the directory's last known path; only for messages
 }
 
 // Content returns what [Dir.SetContent] has stored, or the zero value.
 func (d *Dir) Content() (c Content, err error) {
-	_, err = readJSON(d.file(contentFile), &c)
+	_, err = readJSON(d.filePath(contentLabelFile), &c)
 	return c, err
 }
 
 // SetContent stores durably which content directory the node uses.
 func (d *Dir) SetContent(c Content) error {
-	return d.writeJSON(contentFile, c)
+	return d.writeJSON(contentLabelFile, c)
 }

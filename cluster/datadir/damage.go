@@ -22,7 +22,7 @@ func (e *DamageError) Error() string {
 	dir, name := filepath.Split(e.File)
 	var advice string
 	switch name {
-	case heartbeatFile, ownerFile, contentFile:
+	case heartbeatFile, ownerFile, contentLabelFile:
 		advice = "delete this file alone, and the node will write it again"
 	case programFile:
 		advice = "make sure that no process of --service is left, and delete this file alone"
@@ -37,8 +37,8 @@ func (e *DamageError) Error() string {
 	return fmt.Sprintf("%s is damaged: %s; restore the file, or %s", e.File, e.Reason, advice)
 }
 
-// RejoinAdvice says how a node whose copy of the cluster's state is unusable goes on without losing
-// its content. It is the end of an error message.
+// RejoinAdvice returns the end of an error message for a node whose replicated state is unusable. It tells
+// the operator how to rejoin the cluster without losing the node's content.
 func RejoinAdvice(dir string) string {
 	return "let the node get the state from the others again, which keeps its name and content: " +
 		"holdfast raft recover --rejoin --data-dir " + shell.Word(dir)
@@ -48,7 +48,7 @@ func RejoinAdvice(dir string) string {
 // returns err.
 func (d *Dir) tolerate(err error) error {
 	if damage, ok := errors.AsType[*DamageError](err); ok && d.forReset {
-		d.damaged = append(d.damaged, damage.File)
+		d.damagedPaths = append(d.damagedPaths, damage.File)
 		return nil
 	}
 	return err
@@ -56,7 +56,7 @@ func (d *Dir) tolerate(err error) error {
 
 // setDamagedAside renames the files whose damage was tolerated.
 func (d *Dir) setDamagedAside() error {
-	for _, path := range d.damaged {
+	for _, path := range d.damagedPaths {
 		if err := os.Rename(path, path+"-of-"+d.instance); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return err
 		}
@@ -67,13 +67,13 @@ func (d *Dir) setDamagedAside() error {
 // NeedsReset reports whether the directory has anything that [Dir.Reset] would change: a cluster id,
 // a damaged file, or raft's files.
 func (d *Dir) NeedsReset() bool {
-	raft, _ := os.ReadDir(d.file(raftDir)) // it may not exist
-	return !d.Fresh() || len(d.damaged) > 0 || len(raft) > 0
+	raft, _ := os.ReadDir(d.filePath(raftDir)) // it may not exist
+	return !d.Fresh() || len(d.damagedPaths) > 0 || len(raft) > 0
 }
 
 // WasMember reports whether the node is or has ever been a member of a cluster.
 func (d *Dir) WasMember() bool {
-	entries, _ := os.ReadDir(d.path) // Open has read it
+	entries, _ := os.ReadDir(d.path) // Open has shown that the directory is readable
 	return len(d.Cluster().IDs()) > 0 ||
-		slices.ContainsFunc(entries, func(e os.DirEntry) bool { return strings.HasPrefix(e.Name(), asidePrefix) })
+		slices.ContainsFunc(entries, func(e os.DirEntry) bool { return strings.HasPrefix(e.Name(), oldRaftDirPrefix) })
 }

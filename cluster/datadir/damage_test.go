@@ -22,7 +22,9 @@ func TestEveryBitCounts(t *testing.T) {
 	}
 	d.Close()
 	tried := 0
-	for _, name := range []string{formatFile, instanceFile, nodeFile, clusterFile, pledgeFile, withdrawnFile, heartbeatFile} {
+	for _, name := range []string{
+		formatFile, instanceFile, nodeIDFile, clusterFile, pledgeFile, withdrawnFile, heartbeatFile,
+	} {
 		path := filepath.Join(d.Path(), name)
 		whole, err := os.ReadFile(path)
 		if err != nil {

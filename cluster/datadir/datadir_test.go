@@ -191,16 +191,19 @@ func TestLock(t *testing.T) {
 // cause, and must not change. Each file is damaged in turn.
 func TestRefusedUnchanged(t *testing.T) {
 	cases := []struct{ file, data, want string }{
-		{"format", string(seal(formatPrefix + "2")), "has format 2, but this version of holdfast only knows formats up to 1"},
+		{
+			"format", string(addChecksum(formatPrefix + "2")),
+			"has format 2, but this version of holdfast only knows formats up to 1",
+		},
 		{"format", "rubbish", "format is damaged"},
-		{"format", string(seal("rubbish")), "format is damaged: invalid format"},
+		{"format", string(addChecksum("rubbish")), "format is damaged: invalid format"},
 		{"instance", "", "instance is damaged"},
-		{"instance", string(seal("x")), "instance is damaged: no instance id"},
+		{"instance", string(addChecksum("x")), "instance is damaged: no instance id"},
 		{"node-id", "n1\n", "node-id is damaged: the checksum"},
-		{"cluster", string(seal("{")), "cluster is damaged"},
+		{"cluster", string(addChecksum("{")), "cluster is damaged"},
 		{"pledge", "{}\ncrc32c 00000000\n", "pledge is damaged"},
-		{"withdrawn", string(seal("{}")), "withdrawn is damaged"},
-		{"heartbeat", string(seal("fast")), "heartbeat is damaged"},
+		{"withdrawn", string(addChecksum("{}")), "withdrawn is damaged"},
+		{"heartbeat", string(addChecksum("fast")), "heartbeat is damaged"},
 	}
 	for _, tc := range cases {
 		d := open(t, t.TempDir())

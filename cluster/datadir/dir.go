@@ -24,20 +24,20 @@ import (
 const Format = 1
 
 const (
-	formatFile    = "format"
-	lockFile      = "lock"
-	instanceFile  = "instance"
-	nodeFile      = "node-id"
-	clusterFile   = "cluster"
-	pledgeFile    = "pledge"
-	withdrawnFile = "withdrawn"
-	heartbeatFile = "heartbeat"
-	probeFile     = "probe"
-	leaseFile     = "lease"
-	ownerFile     = "owner"
-	contentFile   = "content-label"
-	raftDir       = "raft"
-	asidePrefix   = "raft-of-" // followed by an instance: the raft files that Reset has moved aside
+	formatFile       = "format"
+	lockFile         = "lock"
+	instanceFile     = "instance"
+	nodeIDFile       = "node-id"
+	clusterFile      = "cluster"
+	pledgeFile       = "pledge"
+	withdrawnFile    = "withdrawn"
+	heartbeatFile    = "heartbeat"
+	probeFile        = "probe"
+	leaseProbeFile   = "lease"
+	ownerFile        = "owner"
+	contentLabelFile = "content-label"
+	raftDir          = "raft"
+	oldRaftDirPrefix = "raft-of-" // followed by an instance: the raft files that Reset has moved aside
 
 	programFile     = "program"
 	programLockFile = "program-lock"
@@ -55,7 +55,7 @@ type Options struct {
 	Gate func(what string) error
 	// MustExist makes Open fail if the directory does not exist.
 	MustExist bool
-	// ForReset makes Open accept damage in the files that [Dir.Reset] can do without.
+	// ForReset makes Open accept damage in the files that [Dir.Reset] does not need.
 	ForReset bool
 }
 
@@ -80,13 +80,13 @@ func (c Cluster) IDs() []string {
 
 // Dir is an open, locked data directory.
 type Dir struct {
-	path     string
-	gate     func(string) error
-	lock     *os.File
-	instance string
-	volume   *Volume
-	forReset bool
-	damaged  []string // paths; only with forReset
+	path         string
+	beforeWrite  func(string) error
+	lock         *os.File
+	instance     string
+	volume       *Volume
+	forReset     bool
+	damagedPaths []string // the damaged files that Open has accepted because of ForReset
 
 	writeMu chans.Mutex // held while files are written
 
@@ -108,14 +108,14 @@ func Open(path string, options Options) (*Dir, error) {
 		return nil, fmt.Errorf("create data directory %s: %w", path, err)
 	}
 	d := &Dir{
-		path: path, gate: options.Gate, forReset: options.ForReset,
+		path: path, beforeWrite: options.Gate, forReset: options.ForReset,
 		volume: NewVolume("the data directory"), writeMu: chans.NewMutex(),
 	}
 	complete, err := d.isComplete()
 	if err != nil {
 		return nil, err
 	}
-	d.lock, err = lockDir(path, d.file(lockFile))
+	d.lock, err = lockDir(path, d.filePath(lockFile))
 	if err != nil {
 		return nil, err
 	}
@@ -167,7 +167,7 @@ func (d *Dir) Fresh() bool { return d.Cluster().ID == "" }
 
 // Sub creates a subdirectory durably if needed, and returns its path.
 func (d *Dir) Sub(name string) (string, error) {
-	path := d.file(name)
+	path := d.filePath(name)
 	err := os.Mkdir(path, 0o700)
 	if err == nil || errors.Is(err, os.ErrExist) { // sync even if it exists: an earlier process may have died before the sync
 		err = SyncDir(d.path)
@@ -183,15 +183,16 @@ func (d *Dir) Sub(name string) (string, error) {
 // concurrently.
 func (d *Dir) Probe() error { return d.probe(probeFile) }
 
-// ProbeLease is like Probe, for a voter that confirms leases. It may run concurrently with Probe.
-func (d *Dir) ProbeLease() error { return d.probe(leaseFile) }
+// ProbeLease is like Probe, but writes another file, so the two may run concurrently. It is the disk check
+// that precedes the confirmation of a lease.
+func (d *Dir) ProbeLease() error { return d.probe(leaseProbeFile) }
 
 func (d *Dir) probe(name string) error {
-	want := seal(uuid.NewString())
-	if err := d.replace(name, want); err != nil {
+	want := addChecksum(uuid.NewString())
+	if err := d.replaceFile(name, want); err != nil {
 		return err
 	}
-	got, err := os.ReadFile(d.file(name))
+	got, err := os.ReadFile(d.filePath(name))
 	if err != nil {
 		return fmt.Errorf("probe data directory %s: %w", d.path, err)
 	}
@@ -201,11 +202,11 @@ func (d *Dir) probe(name string) error {
 	return nil
 }
 
-func (d *Dir) file(name string) string { return filepath.Join(d.path, name) }
+func (d *Dir) filePath(name string) string { return filepath.Join(d.path, name) }
 
 // isComplete reports whether the directory was created completely. It is read-only.
 func (d *Dir) isComplete() (bool, error) {
-	line, ok, err := readSealed(d.file(formatFile))
+	line, ok, err := readCheckedLine(d.filePath(formatFile))
 	if err != nil {
 		return false, err
 	}
@@ -232,7 +233,7 @@ func (d *Dir) checkFormat(line string) error {
 	version, err := strconv.Atoi(digits)
 	switch {
 	case !ok || err != nil || version < 1:
-		return &DamageError{File: d.file(formatFile), Reason: "invalid format"}
+		return &DamageError{File: d.filePath(formatFile), Reason: "invalid format"}
 	case version > Format:
 		return fmt.Errorf("data directory %s has format %d, but this version of holdfast only knows formats up to %d: use a newer version", d.path, version, Format)
 	}
@@ -246,13 +247,13 @@ func (d *Dir) create() error {
 	if err != nil || complete {
 		return err
 	}
-	if err := d.write(instanceFile, uuid.NewString()); err != nil {
+	if err := d.writeLine(instanceFile, uuid.NewString()); err != nil {
 		return err
 	}
-	if err := SyncDir(filepath.Dir(d.path)); err != nil { // before the directory counts as complete
+	if err := SyncDir(filepath.Dir(d.path)); err != nil { // make the directory durable before marking it complete
 		return err
 	}
-	return d.write(formatFile, formatPrefix+strconv.Itoa(Format))
+	return d.writeLine(formatFile, formatPrefix+strconv.Itoa(Format))
 }
 
 // sync makes the existing file names durable, because an earlier process may have been
@@ -266,19 +267,21 @@ func (d *Dir) sync() error {
 
 // load reads and checks all files.
 func (d *Dir) load() error {
-	line, ok, err := readSealed(d.file(instanceFile))
+	line, ok, err := readCheckedLine(d.filePath(instanceFile))
 	if err != nil {
 		return err
 	}
 	if _, parseErr := uuid.Parse(line); !ok || parseErr != nil {
-		return &DamageError{File: d.file(instanceFile), Reason: "no instance id"}
+		return &DamageError{File: d.filePath(instanceFile), Reason: "no instance id"}
 	}
 	d.instance = line
 	var nodeErr error
-	d.nodeID, _, nodeErr = readSealed(d.file(nodeFile))
-	belongs, clusterErr := readJSON(d.file(clusterFile), &d.cluster)
+	d.nodeID, _, nodeErr = readCheckedLine(d.filePath(nodeIDFile))
+	belongs, clusterErr := readJSON(d.filePath(clusterFile), &d.cluster)
 	if nodeErr == nil && d.nodeID == "" && belongs {
-		nodeErr = &DamageError{File: d.file(nodeFile), Reason: "the file is missing, but the directory belongs to a cluster"}
+		nodeErr = &DamageError{
+			File: d.filePath(nodeIDFile), Reason: "the file is missing, but the directory belongs to a cluster",
+		}
 	}
 	_, _, pledgeErr := d.Pledge()
 	_, withdrawnErr := d.Withdrawn()
@@ -286,22 +289,22 @@ func (d *Dir) load() error {
 	return cmp.Or(d.tolerate(nodeErr), d.tolerate(clusterErr), d.tolerate(pledgeErr), d.tolerate(withdrawnErr), d.tolerate(heartbeatErr))
 }
 
-// Heartbeat returns the last heartbeat of the cluster, or 0 if unknown.
+// Heartbeat returns the cluster's heartbeat timeout as last stored, or 0 if unknown.
 func (d *Dir) Heartbeat() (time.Duration, error) {
-	line, ok, err := readSealed(d.file(heartbeatFile))
+	line, ok, err := readCheckedLine(d.filePath(heartbeatFile))
 	if err != nil || !ok {
 		return 0, err
 	}
 	heartbeat, err := time.ParseDuration(line)
 	if err != nil || heartbeat <= 0 {
-		return 0, &DamageError{File: d.file(heartbeatFile), Reason: "no valid duration"}
+		return 0, &DamageError{File: d.filePath(heartbeatFile), Reason: "no valid duration"}
 	}
 	return heartbeat, nil
 }
 
-// write replaces a file with a line and its checksum.
-func (d *Dir) write(name, line string) error {
-	return d.replace(name, seal(line))
+// writeLine replaces a file with a line and its checksum.
+func (d *Dir) writeLine(name, line string) error {
+	return d.replaceFile(name, addChecksum(line))
 }
 
 // writeJSON stores a value as the line of a file. Unlike write, it takes writeMu itself.
@@ -312,17 +315,17 @@ func (d *Dir) writeJSON(name string, value any) error {
 	}
 	d.writeMu.Lock()
 	defer d.writeMu.Unlock()
-	return d.write(name, string(line))
+	return d.writeLine(name, string(line))
 }
 
-func (d *Dir) replace(name string, data []byte) error {
-	if d.gate != nil {
-		if err := d.gate(name); err != nil {
-			return fmt.Errorf("write %s: %w", d.file(name), err)
+func (d *Dir) replaceFile(name string, data []byte) error {
+	if d.beforeWrite != nil {
+		if err := d.beforeWrite(name); err != nil {
+			return fmt.Errorf("write %s: %w", d.filePath(name), err)
 		}
 	}
-	if err := WriteFile(d.file(name), data); err != nil {
-		return fmt.Errorf("write %s: %w", d.file(name), err)
+	if err := WriteFile(d.filePath(name), data); err != nil {
+		return fmt.Errorf("write %s: %w", d.filePath(name), err)
 	}
 	return nil
 }

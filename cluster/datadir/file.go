@@ -73,13 +73,13 @@ func SyncDir(path string) error {
 	return err
 }
 
-// seal returns a line followed by its checksum.
-func seal(line string) []byte {
+// addChecksum returns a line followed by its checksum.
+func addChecksum(line string) []byte {
 	return fmt.Appendf(nil, "%s\ncrc32c %08x\n", line, checksum(line))
 }
 
-// unseal checks and removes the checksum.
-func unseal(data []byte) (string, error) {
+// stripChecksum checks and removes the checksum.
+func stripChecksum(data []byte) (string, error) {
 	line, rest, found := strings.Cut(string(data), "\n")
 	if !found {
 		return "", errors.New("no checksum")
@@ -94,8 +94,8 @@ func checksum(line string) uint32 {
 	return crc32.Checksum([]byte(line), crc32.MakeTable(crc32.Castagnoli))
 }
 
-// readSealed returns the line in a file; ok is false if the file does not exist.
-func readSealed(path string) (line string, ok bool, err error) {
+// readCheckedLine returns the line in a file; ok is false if the file does not exist.
+func readCheckedLine(path string) (line string, ok bool, err error) {
 	file, err := os.Open(path)
 	if errors.Is(err, os.ErrNotExist) {
 		return "", false, nil
@@ -108,7 +108,7 @@ func readSealed(path string) (line string, ok bool, err error) {
 	if _, err := io.Copy(&content, io.LimitReader(file, maxFileBytes)); err != nil {
 		return "", false, err
 	}
-	line, err = unseal(content.Bytes())
+	line, err = stripChecksum(content.Bytes())
 	if err != nil {
 		return "", false, &DamageError{File: path, Reason: err.Error()}
 	}
@@ -117,7 +117,7 @@ func readSealed(path string) (line string, ok bool, err error) {
 
 // readJSON decodes the line in a file; ok is false if the file does not exist.
 func readJSON(path string, into any) (ok bool, err error) {
-	line, ok, err := readSealed(path)
+	line, ok, err := readCheckedLine(path)
 	if err != nil || !ok {
 		return false, err
 	}

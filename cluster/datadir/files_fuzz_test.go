@@ -45,14 +45,14 @@ func factsOf(t *testing.T, d *Dir) facts {
 // node reads the same at every start and can write it back. Each content is tried as it
 // is and with a correct checksum.
 func FuzzFiles(f *testing.F) {
-	names := []string{formatFile, instanceFile, nodeFile, clusterFile, pledgeFile, withdrawnFile, heartbeatFile}
+	names := []string{formatFile, instanceFile, nodeIDFile, clusterFile, pledgeFile, withdrawnFile, heartbeatFile}
 	for i, line := range []string{
 		formatPrefix + "1", "0d9c4e5e-5f7f-4a43-8d0b-1a2b3c4d5e6f", "n1", `{"name":"blue","id":"c-1","former":["c-0"]}`,
 		`{"proposal":{"number":"1"}}`, `["1","2"]`, "300ms",
 	} {
 		f.Add(uint8(i), []byte(line), true)
-		f.Add(uint8(i), seal(line), false)
-		f.Add(uint8(i), bytes.Replace(seal(line), []byte("crc32c "), []byte("crc32c 0"), 1), false)
+		f.Add(uint8(i), addChecksum(line), false)
+		f.Add(uint8(i), bytes.Replace(addChecksum(line), []byte("crc32c "), []byte("crc32c 0"), 1), false)
 	}
 	f.Add(uint8(4), []byte("null"), true)
 	for i := range names {
@@ -70,7 +70,7 @@ func FuzzFiles(f *testing.F) {
 		}
 		file := filepath.Join(path, names[int(which)%len(names)])
 		if sealed {
-			text = seal(string(text))
+			text = addChecksum(string(text))
 		}
 		if err := os.WriteFile(file, text, 0o600); err != nil {
 			t.Fatal(err)
@@ -86,7 +86,7 @@ func FuzzFiles(f *testing.F) {
 			}
 			return
 		}
-		if line, _, _ := strings.Cut(string(text), "\n"); !bytes.Equal(text, seal(line)) {
+		if line, _, _ := strings.Cut(string(text), "\n"); !bytes.Equal(text, addChecksum(line)) {
 			t.Errorf("%q was taken with a checksum that does not fit", text)
 		}
 		first := factsOf(t, d)

@@ -26,7 +26,7 @@ func (d *Dir) BindNode(nodeID string) error {
 	if nodeID == "" {
 		return errors.New("a data directory cannot be bound to an empty node id")
 	}
-	if err := d.write(nodeFile, nodeID); err != nil {
+	if err := d.writeLine(nodeIDFile, nodeID); err != nil {
 		return err
 	}
 	d.fieldsMu.Lock()
@@ -79,11 +79,11 @@ func (d *Dir) ReplaceClusterID(id string) error {
 func (d *Dir) Reset() (aside string, err error) {
 	d.writeMu.Lock()
 	defer d.writeMu.Unlock()
-	aside = d.file(asidePrefix + d.instance)
-	_ = os.Remove(d.file(raftDir)) // succeeds only if empty, which means that the node was started after an interrupted Reset
-	err = os.Rename(d.file(raftDir), aside)
+	aside = d.filePath(oldRaftDirPrefix + d.instance)
+	_ = os.Remove(d.filePath(raftDir)) // succeeds only if empty, as when the node was started after an interrupted Reset
+	err = os.Rename(d.filePath(raftDir), aside)
 	if err == nil || errors.Is(err, os.ErrNotExist) {
-		err = os.Remove(d.file(pledgeFile)) // an old pledge would allow other nodes than the leader to send raft messages
+		err = os.Remove(d.filePath(pledgeFile)) // an old pledge would allow other nodes than the leader to send raft messages
 	}
 	if err == nil || errors.Is(err, os.ErrNotExist) {
 		err = SyncDir(d.path)
@@ -92,22 +92,22 @@ func (d *Dir) Reset() (aside string, err error) {
 		return "", fmt.Errorf("move raft's files aside: %w", err)
 	}
 	instance := placement.NextInstance(d.instance)
-	if err := d.write(instanceFile, instance); err != nil {
+	if err := d.writeLine(instanceFile, instance); err != nil {
 		return "", err
 	}
 	d.instance = instance
 	if err := d.setDamagedAside(); err != nil { // safe only now that the directory has a new instance
 		return "", fmt.Errorf("move damaged files aside: %w", err)
 	}
-	if d.nodeID == "" { // without both files, the next start binds the directory again
+	if d.nodeID == "" { // the node id is lost: drop the cluster file too, so that the next start writes both
 		return aside, d.forgetCluster()
 	}
 	return aside, d.saveCluster(Cluster{Name: d.cluster.Name, Former: d.cluster.allIDs()})
 }
 
-// forgetCluster removes the file of the cluster durably.
+// forgetCluster durably removes the file that holds the cluster's name and ids.
 func (d *Dir) forgetCluster() error {
-	if err := os.Remove(d.file(clusterFile)); err != nil && !errors.Is(err, os.ErrNotExist) {
+	if err := os.Remove(d.filePath(clusterFile)); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
 	return SyncDir(d.path)
@@ -126,7 +126,7 @@ func (d *Dir) saveCluster(cluster Cluster) error {
 	if err != nil {
 		return err
 	}
-	if err := d.write(clusterFile, string(data)); err != nil {
+	if err := d.writeLine(clusterFile, string(data)); err != nil {
 		return err
 	}
 	d.fieldsMu.Lock()
@@ -135,16 +135,16 @@ func (d *Dir) saveCluster(cluster Cluster) error {
 	return nil
 }
 
-// SetHeartbeat stores the cluster's heartbeat for the next start.
+// SetHeartbeat stores the cluster's heartbeat timeout for the next start.
 func (d *Dir) SetHeartbeat(heartbeat time.Duration) error {
 	d.writeMu.Lock()
 	defer d.writeMu.Unlock()
-	return d.write(heartbeatFile, heartbeat.String())
+	return d.writeLine(heartbeatFile, heartbeat.String())
 }
 
 // Pledge returns the stored pledge; ok is false if there is none.
 func (d *Dir) Pledge() (record json.RawMessage, ok bool, err error) {
-	ok, err = readJSON(d.file(pledgeFile), &record)
+	ok, err = readJSON(d.filePath(pledgeFile), &record)
 	return record, ok, err
 }
 
@@ -156,19 +156,19 @@ func (d *Dir) SetPledge(record json.RawMessage) error {
 	if err != nil {
 		return fmt.Errorf("encode the pledge: %w", err)
 	}
-	return d.write(pledgeFile, string(line))
+	return d.writeLine(pledgeFile, string(line))
 }
 
 // ClearPledge removes the pledge durably.
 func (d *Dir) ClearPledge() error {
 	d.writeMu.Lock()
 	defer d.writeMu.Unlock()
-	if d.gate != nil {
-		if err := d.gate(pledgeFile); err != nil {
-			return fmt.Errorf("remove %s: %w", d.file(pledgeFile), err)
+	if d.beforeWrite != nil {
+		if err := d.beforeWrite(pledgeFile); err != nil {
+			return fmt.Errorf("remove %s: %w", d.filePath(pledgeFile), err)
 		}
 	}
-	err := os.Remove(d.file(pledgeFile))
+	err := os.Remove(d.filePath(pledgeFile))
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("remove the pledge: %w", err)
 	}
@@ -180,7 +180,7 @@ func (d *Dir) ClearPledge() error {
 
 // Withdrawn returns the numbers of withdrawn proposals.
 func (d *Dir) Withdrawn() (numbers []string, err error) {
-	_, err = readJSON(d.file(withdrawnFile), &numbers)
+	_, err = readJSON(d.filePath(withdrawnFile), &numbers)
 	return numbers, err
 }
 
@@ -192,7 +192,7 @@ func (d *Dir) SetWithdrawn(numbers []string) error {
 	if err != nil {
 		return fmt.Errorf("encode the withdrawn numbers: %w", err)
 	}
-	return d.write(withdrawnFile, string(line))
+	return d.writeLine(withdrawnFile, string(line))
 }
 
 // Owner identifies a process that could own chains. Once another process has locked the directory during
@@ -200,20 +200,19 @@ func (d *Dir) SetWithdrawn(numbers []string) error {
 type Owner struct {
 	Boot        string                `json:"boot"`
 	Incarnation placement.Incarnation `json:"incarnation"`
-	// Program means that another program acted for the chains, which may live on; see
-	// [ProgramEnded].
+	// Program means that a separate service program served the chains. That program may outlive the recorded
+	// process; see [Dir.ProgramEnded].
 	Program bool `json:"program,omitempty"`
 }
 
 // Owner returns the last process that was stored, or the zero value.
 func (d *Dir) Owner() (Owner, error) {
 	var o Owner
-	_, err := readJSON(d.file(ownerFile), &o)
+	_, err := readJSON(d.filePath(ownerFile), &o)
 	return o, err
 }
 
-// SetOwner stores the present process durably. It must be called before the process owns
-// anything.
+// SetOwner stores the current process durably. It must be called before the process owns anything.
 func (d *Dir) SetOwner(o Owner) error {
 	return d.writeJSON(ownerFile, o)
 }

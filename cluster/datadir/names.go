@@ -2,13 +2,13 @@ package datadir
 
 import "encoding/json"
 
-const namesFile = "names"
+const hostNamesFile = "names"
 
 // Names returns the IP addresses that host names last had. They are only hints, so it returns none if
 // their file is damaged.
 func (d *Dir) Names() map[string][]string {
 	var names map[string][]string
-	if _, err := readJSON(d.file(namesFile), &names); err != nil {
+	if _, err := readJSON(d.filePath(hostNamesFile), &names); err != nil {
 		return nil
 	}
 	return names
@@ -20,5 +20,5 @@ func (d *Dir) SetNames(names map[string][]string) error {
 	if err != nil {
 		return err
 	}
-	return d.write(namesFile, string(line))
+	return d.writeLine(hostNamesFile, string(line))
 }

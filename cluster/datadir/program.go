@@ -22,8 +22,8 @@ type ProgramRun struct {
 	Ended bool   `json:"ended"` // none of its processes is left
 }
 
-// LockProgram locks the program of a data directory. The error wraps [ErrInUse] while another
-// supervisor has it.
+// LockProgram takes the lock that the supervisor of a service program holds in the data directory. The
+// error wraps [ErrInUse] while another supervisor has the lock.
 func LockProgram(path string) (*Program, error) {
 	lock, err := lockDir(path, filepath.Join(path, programLockFile))
 	if err != nil {
@@ -32,7 +32,8 @@ func LockProgram(path string) (*Program, error) {
 	return &Program{path, lock}, nil
 }
 
-// Supervised reports whether a supervisor works for a data directory. It creates no file.
+// Supervised reports whether the supervisor of a service program holds its lock in the data directory. It
+// creates no file.
 func Supervised(path string) bool {
 	if _, err := os.Stat(filepath.Join(path, programLockFile)); err != nil {
 		return false
@@ -49,7 +50,7 @@ func (p *Program) Close() error { return p.lock.Close() }
 
 // Last returns the last run, or the zero value.
 func (p *Program) Last() (run ProgramRun, err error) {
-	line, ok, err := readSealed(filepath.Join(p.path, programFile))
+	line, ok, err := readCheckedLine(filepath.Join(p.path, programFile))
 	if err == nil && ok {
 		err = json.Unmarshal([]byte(line), &run)
 	}
@@ -62,14 +63,14 @@ func (p *Program) Record(run ProgramRun) error {
 	if err != nil {
 		return err
 	}
-	if err := WriteFile(filepath.Join(p.path, programFile), seal(string(line))); err != nil {
+	if err := WriteFile(filepath.Join(p.path, programFile), addChecksum(string(line))); err != nil {
 		return fmt.Errorf("record the state of the program: %w", err)
 	}
 	return nil
 }
 
-// ProgramEnded reports whether no process is left of the programs that ran during this boot.
-// The error wraps [ErrInUse] while a supervisor is still ending them.
+// ProgramEnded reports whether all processes of the service program from the given boot have ended. The
+// error wraps [ErrInUse] while a supervisor is still stopping them.
 func (d *Dir) ProgramEnded(boot string) (bool, error) {
 	p, err := LockProgram(d.path)
 	if err != nil {

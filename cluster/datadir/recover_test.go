@@ -82,7 +82,7 @@ func TestResetAfterStart(t *testing.T) {
 			os.WriteFile(filepath.Join(raft, "log.db"), []byte("log"), 0o600))
 	}
 	if err == nil {
-		err = os.Rename(raft, d.file("raft-of-"+d.Instance())) // as after an interrupted Reset
+		err = os.Rename(raft, d.filePath("raft-of-"+d.Instance())) // as after an interrupted Reset
 	}
 	if err == nil {
 		_, err = d.Sub("raft") // as after a start of the node

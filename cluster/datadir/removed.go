@@ -8,11 +8,11 @@ const removedFile = "removed"
 func (d *Dir) MarkRemoved() error {
 	d.writeMu.Lock()
 	defer d.writeMu.Unlock()
-	return d.write(removedFile, d.instance)
+	return d.writeLine(removedFile, d.instance)
 }
 
 // Removed reports whether MarkRemoved has been called since the last reset.
 func (d *Dir) Removed() (bool, error) {
-	instance, _, err := readSealed(d.file(removedFile))
+	instance, _, err := readCheckedLine(d.filePath(removedFile))
 	return instance == d.instance, err
 }

@@ -10,7 +10,7 @@ type Role struct {
 
 // Role returns the stored role, or the zero value.
 func (d *Dir) Role() (r Role, err error) {
-	_, err = readJSON(d.file(roleFile), &r)
+	_, err = readJSON(d.filePath(roleFile), &r)
 	return r, err
 }
 

@@ -10,10 +10,10 @@ const specsDir = "specs"
 
 // Specs returns the lines that [Dir.SetSpec] has stored, by name. The line of a file that cannot be read is "".
 func (d *Dir) Specs() (map[string]string, error) {
-	files, err := os.ReadDir(d.file(specsDir))
+	files, err := os.ReadDir(d.filePath(specsDir))
 	lines := map[string]string{}
 	for _, f := range files {
-		lines[f.Name()], _, _ = readSealed(filepath.Join(d.file(specsDir), f.Name()))
+		lines[f.Name()], _, _ = readCheckedLine(filepath.Join(d.filePath(specsDir), f.Name()))
 	}
 	if errors.Is(err, os.ErrNotExist) {
 		return lines, nil
@@ -26,10 +26,10 @@ func (d *Dir) Specs() (map[string]string, error) {
 func (d *Dir) SetSpec(name, line string) error {
 	name = filepath.Join(specsDir, name)
 	if line == "" {
-		return os.RemoveAll(d.file(name))
+		return os.RemoveAll(d.filePath(name))
 	}
 	if _, err := d.Sub(specsDir); err != nil {
 		return err
 	}
-	return d.write(name, line)
+	return d.writeLine(name, line)
 }

@@ -20,7 +20,7 @@ func checkUser(dir string) error {
 	if os.Geteuid() != root {
 		return nil
 	}
-	owner, err := diskerr.Owner(filepath.Join(dir, probeFile)) // a running node replaces it all the time
+	owner, err := diskerr.Owner(filepath.Join(dir, probeFile)) // a running node keeps rewriting this file
 	if err != nil {
 		owner, err = diskerr.Owner(filepath.Join(dir, formatFile))
 	}

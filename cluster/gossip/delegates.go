@@ -28,16 +28,16 @@ func (d delegates) NotifyMsg(message []byte) { d.g.cfg.Piggyback.Receive(message
 // GetBroadcasts returns messages that fit into the free space of a packet. For an otherwise empty packet
 // it usually returns none. memberlist then skips the packet, and the messages travel with later probes.
 func (d delegates) GetBroadcasts(overhead, limit int) [][]byte {
-	if !d.g.shouldFill(limit, d.g.queue.NumQueued()) {
+	if !d.g.shouldAddBroadcasts(limit, d.g.broadcasts.NumQueued()) {
 		return nil
 	}
-	return d.g.queue.GetBroadcasts(overhead, limit)
+	return d.g.broadcasts.GetBroadcasts(overhead, limit)
 }
 
-// LocalState returns this node's data for a full exchange.
+// LocalState returns this node's data for a push/pull exchange.
 func (d delegates) LocalState(bool) []byte { return d.g.cfg.Piggyback.State() }
 
-// MergeRemoteState handles the other node's data from a full exchange.
+// MergeRemoteState handles the other node's data from a push/pull exchange.
 func (d delegates) MergeRemoteState(state []byte, _ bool) {
 	d.g.cfg.Piggyback.MergeState(state)
 }
@@ -51,26 +51,26 @@ func (d delegates) NotifyPingComplete(n *memberlist.Node, rtt time.Duration, pay
 }
 
 // NotifyJoin records a new member.
-func (d delegates) NotifyJoin(n *memberlist.Node) { d.record(n, true) }
+func (d delegates) NotifyJoin(n *memberlist.Node) { d.recordMember(n, true) }
 
 // NotifyUpdate records a member's new metadata.
-func (d delegates) NotifyUpdate(n *memberlist.Node) { d.record(n, true) }
+func (d delegates) NotifyUpdate(n *memberlist.Node) { d.recordMember(n, true) }
 
 // NotifyLeave records that a member failed or left.
-func (d delegates) NotifyLeave(n *memberlist.Node) { d.record(n, false) }
+func (d delegates) NotifyLeave(n *memberlist.Node) { d.recordMember(n, false) }
 
 // NotifyAlive refuses nodes of another cluster.
 func (d delegates) NotifyAlive(n *memberlist.Node) error {
 	if n.Name == d.g.cfg.NodeID {
 		return nil
 	}
-	return d.check(n)
+	return d.checkSameCluster(n)
 }
 
 // NotifyMerge refuses to join a node that knows nodes of another cluster.
 func (d delegates) NotifyMerge(peers []*memberlist.Node) error {
 	for _, n := range peers {
-		if err := d.check(n); err != nil {
+		if err := d.checkSameCluster(n); err != nil {
 			return err
 		}
 	}
@@ -80,17 +80,17 @@ func (d delegates) NotifyMerge(peers []*memberlist.Node) error {
 // NotifyConflict warns that two nodes use one name. memberlist keeps the first
 // while it is alive.
 func (d delegates) NotifyConflict(existing, other *memberlist.Node) {
-	if d.g.noteClaim(existing, other) {
+	if d.g.recordAddressClaim(existing, other) {
 		return
 	}
 	d.warnOnce(other.Name, fmt.Sprintf("node id %s is used by two nodes: %s and %s; the second is refused: give each node its own id", existing.Name, hostPort(existing), hostPort(other)))
 }
 
-func (d delegates) check(n *memberlist.Node) error {
+func (d delegates) checkSameCluster(n *memberlist.Node) error {
 	_, hash, err := decodeMeta(n.Meta)
 	if err == nil {
 		d.g.mu.Lock()
-		own := d.g.cluster
+		own := d.g.clusterHash
 		d.g.mu.Unlock()
 		if hash == own || hash == (ClusterHash{}) || own == (ClusterHash{}) {
 			return nil
@@ -108,34 +108,34 @@ func (d delegates) warnOnce(about, text string) {
 	}
 }
 
-// loggedMax limits the map of logged warnings.
-const loggedMax = 1024
+// loggedWarningsMax limits the map of logged warnings.
+const loggedWarningsMax = 1024
 
 // shouldLog reports whether a warning should be logged: it differs from the last one about
 // the subject, and the log budget allows it.
 func (g *Gossip) shouldLog(about, text string) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.logged[about] == text {
+	if g.lastWarnings[about] == text {
 		return false
 	}
 	if text != "" {
-		if ok, _ := g.budget.take(); !ok {
+		if ok, _ := g.logBudget.allowWarning(); !ok {
 			return false
 		}
 	}
-	if len(g.logged) >= loggedMax {
-		clear(g.logged)
+	if len(g.lastWarnings) >= loggedWarningsMax {
+		clear(g.lastWarnings)
 	}
-	g.logged[about] = text
+	g.lastWarnings[about] = text
 	return true
 }
 
-// record copies memberlist's data about a node, because the pointer must not be kept after the callback.
-func (d delegates) record(n *memberlist.Node, alive bool) {
+// recordMember copies memberlist's data about a node, because the pointer must not be kept after the callback.
+func (d delegates) recordMember(n *memberlist.Node, alive bool) {
 	meta, hash, err := decodeMeta(n.Meta)
 	if err != nil {
-		return // already refused by check
+		return // checkSameCluster has already refused this node
 	}
 	m := Member{ID: n.Name, Gossip: hostPort(n), Meta: meta, Hash: hash, Alive: alive, Since: time.Now()}
 	d.g.mu.Lock()
@@ -150,13 +150,13 @@ func (d delegates) record(n *memberlist.Node, alive bool) {
 	}
 	d.g.members[m.ID] = m
 	if alive {
-		delete(d.g.logged, m.ID)
-		delete(d.g.claims, m.ID)
-	} else if _, claimed := d.g.claims[m.ID]; claimed {
-		chans.Signal(d.g.moved)
+		delete(d.g.lastWarnings, m.ID)
+		delete(d.g.addressClaims, m.ID)
+	} else if _, claimed := d.g.addressClaims[m.ID]; claimed {
+		chans.Signal(d.g.memberMoved)
 	}
 	d.g.mu.Unlock()
-	chans.Signal(d.g.changed)
+	chans.Signal(d.g.membersChanged)
 }
 
 func hostPort(n *memberlist.Node) string {

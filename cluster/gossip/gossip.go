@@ -21,8 +21,8 @@ import (
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
-// forgetAfter is how long a member that is not alive is listed and contacted.
-const forgetAfter = 24 * time.Hour
+// deadMemberTTL is how long a member that is not alive is listed and contacted.
+const deadMemberTTL = 24 * time.Hour
 
 // Config configures a Gossip.
 type Config struct {
@@ -49,20 +49,20 @@ type Config struct {
 // Timing holds the intervals and timeouts.
 type Timing struct {
 	Probe         time.Duration // interval of probes
-	ProbeTimeout  time.Duration // of one direct probe
+	ProbeTimeout  time.Duration // timeout of one direct probe
 	Gossip        time.Duration // interval of gossip packets
-	PushPull      time.Duration // interval of full exchanges
+	PushPull      time.Duration // interval of push/pull exchanges
 	Stream        time.Duration // limit of one stream exchange
 	Reclaim       time.Duration // after this time, a dead node's name may be used at another address
 	Rejoin        time.Duration // between attempts to contact missing nodes; jitter adds up to half
-	SuspicionMult int           // how long a suspect has to refute, in probe intervals
+	SuspicionMult int           // probe intervals that a suspected node has to show that it is alive
 }
 
 // LocalTiming is for nodes on one machine. It detects a failure in about 1 s.
 func LocalTiming() Timing {
 	return Timing{
 		Probe: 200 * time.Millisecond, ProbeTimeout: 100 * time.Millisecond, Gossip: 100 * time.Millisecond,
-		PushPull: time.Second, Stream: time.Second, Reclaim: atOnce, Rejoin: 2 * time.Second, SuspicionMult: 3,
+		PushPull: time.Second, Stream: time.Second, Reclaim: reclaimAtOnce, Rejoin: 2 * time.Second, SuspicionMult: 3,
 	}
 }
 
@@ -70,7 +70,8 @@ func LocalTiming() Timing {
 func LANTiming() Timing {
 	return Timing{
 		Probe: time.Second, ProbeTimeout: 500 * time.Millisecond, Gossip: 200 * time.Millisecond,
-		PushPull: 15 * time.Second, Stream: 2 * time.Second, Reclaim: atOnce, Rejoin: 5 * time.Second, SuspicionMult: 4,
+		PushPull: 15 * time.Second, Stream: 2 * time.Second, Reclaim: reclaimAtOnce,
+		Rejoin: 5 * time.Second, SuspicionMult: 4,
 	}
 }
 
@@ -78,7 +79,8 @@ func LANTiming() Timing {
 func WANTiming() Timing {
 	return Timing{
 		Probe: 3 * time.Second, ProbeTimeout: 2 * time.Second, Gossip: 500 * time.Millisecond,
-		PushPull: 30 * time.Second, Stream: 5 * time.Second, Reclaim: atOnce, Rejoin: 10 * time.Second, SuspicionMult: 5,
+		PushPull: 30 * time.Second, Stream: 5 * time.Second, Reclaim: reclaimAtOnce,
+		Rejoin: 10 * time.Second, SuspicionMult: 5,
 	}
 }
 
@@ -88,34 +90,34 @@ type Member struct {
 	ID     string      // node id
 	Gossip string      // its gossip address, ip:port
 	Alive  bool        // false if it failed or left
-	Since  time.Time   // when this node saw Alive change
+	Since  time.Time   // when this node last saw the member come alive or die
 	Hash   ClusterHash // hash of its cluster id; zero if it has none
 }
 
 // Gossip maintains one node's view of the members.
 type Gossip struct {
-	cfg         Config
-	queue       memberlist.TransmitLimitedQueue
-	aliveCount  atomic.Int64  // live members
-	changed     chan struct{} // size 1
-	metaChanged chan struct{} // size 1: meta changed
-	moved       chan struct{} // size 1: a member that has a new address is dead at its old one
-	budget      logBudget
-	list        atomic.Pointer[memberlist.Memberlist] // nil while none runs
-	packets     atomic.Uint64                         // number of packets received
-	found       *lobby.Lobby                          // gets the discovered nodes; nil except in the lobby's Gossip
-	resolved    map[string][]string                   // the last addresses of each name; only rejoin uses it
-	lobbyName   string                                // the random member name that this process has in the lobby
+	cfg             Config
+	broadcasts      memberlist.TransmitLimitedQueue
+	aliveCount      atomic.Int64  // live members
+	membersChanged  chan struct{} // size 1
+	metaChanged     chan struct{} // size 1: meta changed
+	memberMoved     chan struct{} // size 1: a moved member's old address was declared dead
+	logBudget       logBudget
+	memberlist      atomic.Pointer[memberlist.Memberlist] // nil while none runs
+	packetsReceived atomic.Uint64                         // number of packets received
+	discovered      *lobby.Lobby                          // gets the discovered nodes; nil except in the lobby's Gossip
+	resolvedNames   map[string][]string                   // the last addresses of each name; only rejoin uses it
+	lobbyName       string                                // the random member name that this process has in the lobby
 
-	mu             sync.Mutex // never held while memberlist is called
-	started        bool
-	meta           []byte
-	cluster        ClusterHash
-	members        map[string]Member
-	claims         map[string]addressClaim // by node id
-	logged         map[string]string       // last text logged, by address or node
-	freeMax        int                     // the most free bytes seen in a packet, which means an empty packet
-	ownPacketsLeft int                     // extra packets still to send for this node's latest broadcast
+	mu               sync.Mutex // never held while memberlist is called
+	started          bool
+	meta             []byte
+	clusterHash      ClusterHash
+	members          map[string]Member
+	addressClaims    map[string]addressClaim // by node id
+	lastWarnings     map[string]string       // last text logged, by address or node
+	emptyPacketSpace int                     // the most free bytes seen in any packet
+	extraPacketsLeft int                     // extra packets still to send for this node's latest broadcast
 }
 
 // New checks the configuration and returns a Gossip that is not running.
@@ -134,12 +136,13 @@ func New(cfg Config) (*Gossip, error) {
 		cfg.Piggyback = noPiggyback{}
 	}
 	g := &Gossip{
-		cfg: cfg, changed: make(chan struct{}, 1), metaChanged: make(chan struct{}, 1), moved: make(chan struct{}, 1),
-		meta: meta, cluster: HashCluster(cfg.Meta.ClusterID), lobbyName: rand.Text(),
-		members: map[string]Member{}, claims: map[string]addressClaim{}, logged: map[string]string{},
+		cfg: cfg, membersChanged: make(chan struct{}, 1), metaChanged: make(chan struct{}, 1),
+		memberMoved: make(chan struct{}, 1),
+		meta:        meta, clusterHash: HashCluster(cfg.Meta.ClusterID), lobbyName: rand.Text(),
+		members: map[string]Member{}, addressClaims: map[string]addressClaim{}, lastWarnings: map[string]string{},
 	}
-	g.queue.NumNodes = func() int { return int(g.aliveCount.Load()) }
-	g.queue.RetransmitMult = retransmitMult
+	g.broadcasts.NumNodes = func() int { return int(g.aliveCount.Load()) }
+	g.broadcasts.RetransmitMult = retransmitMult
 	return g, nil
 }
 
@@ -165,7 +168,7 @@ func (g *Gossip) run(ctx context.Context) error {
 	for {
 		own, changed, err := g.ownAddress(ctx)
 		if err == nil && own.IsValid() {
-			err = g.runAt(ctx, own, changed)
+			err = g.runAtAddress(ctx, own, changed)
 		}
 		if err != nil {
 			return err
@@ -179,8 +182,8 @@ func (g *Gossip) run(ctx context.Context) error {
 	}
 }
 
-// sendUpdates broadcasts changes of this node's metadata until ctx ends.
-func (g *Gossip) sendUpdates(ctx context.Context, list *memberlist.Memberlist) {
+// sendMetaUpdates broadcasts changes of this node's metadata until ctx ends.
+func (g *Gossip) sendMetaUpdates(ctx context.Context, list *memberlist.Memberlist) {
 	for {
 		select {
 		case <-ctx.Done():
@@ -202,7 +205,7 @@ func (g *Gossip) UpdateMeta(meta Meta) error {
 	}
 	g.mu.Lock()
 	g.meta = b
-	g.cluster = HashCluster(meta.ClusterID)
+	g.clusterHash = HashCluster(meta.ClusterID)
 	g.mu.Unlock()
 	chans.Signal(g.metaChanged)
 	return nil
@@ -222,9 +225,9 @@ func (g *Gossip) Members() []Member {
 }
 
 // Changed returns a channel that receives a value when Members may have changed.
-func (g *Gossip) Changed() <-chan struct{} { return g.changed }
+func (g *Gossip) Changed() <-chan struct{} { return g.membersChanged }
 
-func (g *Gossip) listConfig(wire *wire) *memberlist.Config {
+func (g *Gossip) memberlistConfig(wire *portTransport) *memberlist.Config {
 	t := g.cfg.Timing
 	c := memberlist.DefaultLANConfig()
 	c.Name = g.cfg.NodeID
@@ -237,7 +240,7 @@ func (g *Gossip) listConfig(wire *wire) *memberlist.Config {
 	if g.cfg.Keys != nil {
 		c.Keyring = g.cfg.Keys.ring
 	}
-	if g.found != nil {
+	if g.discovered != nil {
 		c.GossipToTheDeadTime = 0 // an unrelated node may have a dead node's address by now
 	}
 	c.EnableCompression = false

@@ -188,7 +188,7 @@ func TestJoinAndMeta(t *testing.T) {
 		if m.ID != "n2" || m.Instance != "i-n2" || m.Node != "10.0.0.2:7400" || m.Gossip != "10.0.0.2:7400" || m.HTTP != "n2:7401" || m.Role != Server || m.FeatureMax != 1 {
 			t.Errorf("n5 knows of n2: %+v", m)
 		}
-		for len(nodes[4].changed) > 0 {
+		for len(nodes[4].membersChanged) > 0 {
 			<-nodes[4].Changed()
 		}
 		err := nodes[1].UpdateMeta(Meta{ClusterID: "c-1", Instance: "i-n2", HTTP: "elsewhere:1", FeatureMax: 2})
@@ -389,8 +389,8 @@ func TestFewJoinsAtOnce(t *testing.T) {
 			advance(10 * time.Millisecond)
 		}
 		advance(100 * time.Millisecond) // less than the pause between two rounds
-		if got := strings.Count(a.log.String(), "cannot join yet"); got > joinsMax {
-			t.Errorf("dialed %d missing nodes in the first round, want at most %d", got, joinsMax)
+		if got := strings.Count(a.log.String(), "cannot join yet"); got > joinsPerRoundMax {
+			t.Errorf("dialed %d missing nodes in the first round, want at most %d", got, joinsPerRoundMax)
 		}
 		stopAll(a)
 	})

@@ -283,7 +283,7 @@ func TestHostilePlainStreams(t *testing.T) {
 		}
 		// In 10 s: 10 warnings of memberlist, one that counts the dropped ones, 10 of
 		// this package, and invented members that come and go.
-		if lines, most := strings.Count(a.log.String(), "\n"), 50+25*int(time.Since(began)/warningsEvery); lines > most {
+		if lines, most := strings.Count(a.log.String(), "\n"), 50+25*int(time.Since(began)/warningsWindow); lines > most {
 			t.Errorf("3,000 hostile streams left %d lines in the log of n1, more than %d\n%s", lines, most, a.log)
 		}
 		stopAll(a, b)
@@ -299,7 +299,7 @@ func TestSilentStreams(t *testing.T) {
 		a := start(t, net, 1, options{timing: timing})
 		mux := outsider(t, net)
 		var silent []*transport.Conn
-		for range 10 * streamsMax {
+		for range 10 * acceptedStreamsMax {
 			conn, err := mux.Dial(t.Context(), transport.KindGossip, a.addr)
 			if err != nil {
 				t.Fatal(err)
@@ -316,8 +316,8 @@ func TestSilentStreams(t *testing.T) {
 			}
 			conn.Close()
 		}
-		if open > streamsMax || open == 0 {
-			t.Errorf("%d silent streams are open, want at most %d", open, streamsMax)
+		if open > acceptedStreamsMax || open == 0 {
+			t.Errorf("%d silent streams are open, want at most %d", open, acceptedStreamsMax)
 		}
 		stopAll(a, b)
 	})

@@ -8,31 +8,31 @@ import (
 	"time"
 )
 
-// At most warningsMax warnings are logged per warningsEvery.
+// At most warningsMax warnings are logged per warningsWindow.
 const (
-	warningsMax   = 10
-	warningsEvery = 10 * time.Second
+	warningsMax    = 10
+	warningsWindow = 10 * time.Second
 )
 
 // logBudget limits warnings, because anyone who can send a packet can cause one, and must
 // not be able to fill the disk.
 type logBudget struct {
-	mu     sync.Mutex
-	since  time.Time
-	logged int
+	mu               sync.Mutex
+	windowStart      time.Time
+	warningsInWindow int
 }
 
-// take reports whether another warning may be logged, and how many have been dropped
+// allowWarning reports whether another warning may be logged, and how many have been dropped
 // since the last one.
-func (b *logBudget) take() (ok bool, dropped int) {
+func (b *logBudget) allowWarning() (ok bool, dropped int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if now := time.Now(); now.Sub(b.since) >= warningsEvery {
-		dropped = max(0, b.logged-warningsMax)
-		b.since, b.logged = now, 0
+	if now := time.Now(); now.Sub(b.windowStart) >= warningsWindow {
+		dropped = max(0, b.warningsInWindow-warningsMax)
+		b.windowStart, b.warningsInWindow = now, 0
 	}
-	b.logged++
-	return b.logged <= warningsMax, dropped
+	b.warningsInWindow++
+	return b.warningsInWindow <= warningsMax, dropped
 }
 
 // limitedLog forwards memberlist's log and limits its warnings.
@@ -49,7 +49,7 @@ func (l *limitedLog) Write(line []byte) (int, error) {
 	if !bytes.HasPrefix(line, []byte("[ERR]")) && !bytes.HasPrefix(line, []byte("[WARN]")) {
 		return l.next.Write(line)
 	}
-	ok, dropped := l.budget.take()
+	ok, dropped := l.budget.allowWarning()
 	if dropped > 0 {
 		fmt.Fprintf(l.next, "[WARN] memberlist: %d more warnings were dropped\n", dropped)
 	}

@@ -15,7 +15,7 @@ type Role uint8
 // The roles.
 const (
 	Server Role = 1 // takes part in raft and holds chains
-	Client Role = 2 // does neither
+	Client Role = 2 // neither takes part in raft nor holds chains
 )
 
 // Meta is the metadata that a node announces. It must fit into 512 bytes, so each text
@@ -27,7 +27,7 @@ type Meta struct {
 	HTTP       string // advertised HTTP address, at most 200 bytes
 	Role       Role
 	FeatureMin uint16 // lowest feature level that this build can run (docs/internals/rules.md#s19)
-	FeatureMax uint16 // highest
+	FeatureMax uint16 // highest feature level that this build can run
 }
 
 // ClusterHash is the hash of a cluster id, or zero for none.
@@ -43,11 +43,11 @@ func HashCluster(id string) ClusterHash {
 }
 
 const (
-	metaVersion  = 1
-	instanceMax  = 64
-	nodeMax      = 255
-	addressMax   = 200
-	metaFixedLen = 1 + 8 + 1 + 2 + 2
+	metaVersion      = 1
+	instanceBytesMax = 64
+	nodeAddressMax   = 255
+	httpAddressMax   = 200
+	metaFixedLen     = 1 + 8 + 1 + 2 + 2
 )
 
 // encode returns version, cluster hash, role, feature levels, and three texts, each
@@ -61,7 +61,11 @@ func (m Meta) encode() ([]byte, error) {
 	for _, field := range []struct {
 		name, text string
 		limit      int
-	}{{"instance", m.Instance, instanceMax}, {"node address", m.Node, nodeMax}, {"HTTP address", m.HTTP, addressMax}} {
+	}{
+		{"instance", m.Instance, instanceBytesMax},
+		{"node address", m.Node, nodeAddressMax},
+		{"HTTP address", m.HTTP, httpAddressMax},
+	} {
 		if len(field.text) > field.limit {
 			return nil, fmt.Errorf("gossip: %s %q is longer than %d bytes", field.name, field.text, field.limit)
 		}
@@ -74,13 +78,13 @@ func (m Meta) encode() ([]byte, error) {
 	return b, nil
 }
 
-var errMeta = errors.New("gossip: invalid node metadata")
+var errInvalidMeta = errors.New("gossip: invalid node metadata")
 
 // decodeMeta decodes the output of encode, including that of later versions. It returns
 // the hash of the cluster id; ClusterID stays empty.
 func decodeMeta(b []byte) (m Meta, hash ClusterHash, err error) {
 	if len(b) < metaFixedLen || b[0] < metaVersion {
-		return Meta{}, ClusterHash{}, errMeta
+		return Meta{}, ClusterHash{}, errInvalidMeta
 	}
 	hash = ClusterHash(b[1:9])
 	m.Role = Role(b[9])
@@ -89,7 +93,7 @@ func decodeMeta(b []byte) (m Meta, hash ClusterHash, err error) {
 	b = b[metaFixedLen:]
 	for _, text := range []*string{&m.Instance, &m.Node, &m.HTTP} {
 		if len(b) == 0 || len(b) < 1+int(b[0]) {
-			return Meta{}, ClusterHash{}, errMeta
+			return Meta{}, ClusterHash{}, errInvalidMeta
 		}
 		*text = string(b[1 : 1+int(b[0])])
 		b = b[1+int(b[0]):]

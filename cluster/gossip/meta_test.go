@@ -11,8 +11,8 @@ import (
 
 func full() Meta {
 	return Meta{
-		ClusterID: "c-1", Instance: strings.Repeat("i", instanceMax), Node: strings.Repeat("n", addressMax),
-		HTTP: strings.Repeat("h", addressMax), Role: Client, FeatureMin: 3, FeatureMax: 65535,
+		ClusterID: "c-1", Instance: strings.Repeat("i", instanceBytesMax), Node: strings.Repeat("n", httpAddressMax),
+		HTTP: strings.Repeat("h", httpAddressMax), Role: Client, FeatureMin: 3, FeatureMax: 65535,
 	}
 }
 

@@ -6,19 +6,19 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// atOnce is the shortest Timing.Reclaim. memberlist takes 0 for never.
-const atOnce = time.Nanosecond
+// reclaimAtOnce is the shortest Timing.Reclaim. It is not 0, because to memberlist 0 means never.
+const reclaimAtOnce = time.Nanosecond
 
 // addressClaim is a second address under which a member has appeared. memberlist ignores it until it has
 // declared the first one dead.
 type addressClaim struct {
-	address string
-	since   time.Time
+	address     string
+	firstSeenAt time.Time
 }
 
-// noteClaim records that a member has appeared at a second address. It reports whether the member
+// recordAddressClaim records that a member has appeared at a second address. It reports whether the member
 // may simply have moved: it is the same instance, and its first address may yet be declared dead.
-func (g *Gossip) noteClaim(existing, other *memberlist.Node) (moved bool) {
+func (g *Gossip) recordAddressClaim(existing, other *memberlist.Node) (moved bool) {
 	was, _, _ := decodeMeta(existing.Meta)
 	is, _, _ := decodeMeta(other.Meta)
 	if was.Instance != is.Instance {
@@ -26,24 +26,25 @@ func (g *Gossip) noteClaim(existing, other *memberlist.Node) (moved bool) {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	c := g.claims[other.Name]
+	c := g.addressClaims[other.Name]
 	if c.address != hostPort(other) {
 		c = addressClaim{hostPort(other), time.Now()}
-		g.claims[other.Name] = c
+		g.addressClaims[other.Name] = c
 	}
 	const longestSuspicion = 6 // memberlist's SuspicionMaxTimeoutMult
-	return time.Since(c.since) < longestSuspicion*time.Duration(g.cfg.Timing.SuspicionMult)*g.cfg.Timing.Probe
+	return time.Since(c.firstSeenAt) < longestSuspicion*time.Duration(g.cfg.Timing.SuspicionMult)*g.cfg.Timing.Probe
 }
 
-// takeClaims returns and forgets the new addresses of members that have been declared dead at their old address.
-func (g *Gossip) takeClaims() []string {
+// takeMovedAddresses returns and forgets the new addresses of members that have been declared dead at their
+// old address.
+func (g *Gossip) takeMovedAddresses() []string {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	var addresses []string
-	for id, c := range g.claims {
+	for id, c := range g.addressClaims {
 		if !g.members[id].Alive {
 			addresses = append(addresses, c.address)
-			delete(g.claims, id)
+			delete(g.addressClaims, id)
 		}
 	}
 	return addresses

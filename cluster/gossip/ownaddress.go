@@ -39,32 +39,32 @@ func (g *Gossip) ownAddress(ctx context.Context) (netip.AddrPort, <-chan struct{
 	return own, nil, nil
 }
 
-// runAt gossips under one address until it changes or ctx ends. memberlist cannot change its address, so
+// runAtAddress gossips under one address until it changes or ctx ends. memberlist cannot change its address, so
 // to other nodes a new address looks like a restart.
-func (g *Gossip) runAt(ctx context.Context, own netip.AddrPort, changed <-chan struct{}) error {
+func (g *Gossip) runAtAddress(ctx context.Context, own netip.AddrPort, changed <-chan struct{}) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	wire := newWire(ctx, g.cfg, own)
+	wire := newPortTransport(ctx, g.cfg, own)
 	if lobby.From(ctx) != nil && g.hasCluster() {
 		passive, err := g.startPassiveLobby(wire)
 		if err != nil {
 			return fmt.Errorf("gossip: %w", err)
 		}
-		defer passive.Shutdown() //nolint:errcheck // it only fails if the wire does
+		defer passive.Shutdown() //nolint:errcheck // it only fails if the transport does
 	}
-	if err := wire.listen(&g.packets); err != nil {
+	if err := wire.listen(&g.packetsReceived); err != nil {
 		return err
 	}
-	list, err := memberlist.Create(g.listConfig(wire))
+	list, err := memberlist.Create(g.memberlistConfig(wire))
 	if err != nil {
 		_ = wire.Shutdown() // report the first error
 		return fmt.Errorf("gossip: %w", err)
 	}
-	g.list.Store(list)
-	defer g.list.Store(nil)
+	g.memberlist.Store(list)
+	defer g.memberlist.Store(nil)
 	var parts sync.WaitGroup
 	parts.Go(func() { g.rejoin(ctx, list, wire) })
-	parts.Go(func() { g.sendUpdates(ctx, list) })
+	parts.Go(func() { g.sendMetaUpdates(ctx, list) })
 	select {
 	case <-changed:
 	case <-ctx.Done():
@@ -89,16 +89,17 @@ func (g *Gossip) markAllDead() {
 	g.aliveCount.Store(0)
 }
 
-// errLoopback refuses a stream that would tell another machine a loopback address.
+// errLoopback is the error for a stream that would gossip this node's loopback address to another machine.
 var errLoopback = errors.New("this node gossips a loopback address, and the other one is on another machine")
 
 // leaksLoopback reports whether a stream would gossip this node's loopback address to another machine.
-func (w *wire) leaksLoopback(conn net.Conn) bool {
+func (w *portTransport) leaksLoopback(conn net.Conn) bool {
 	_, _, elsewhere := transport.Ends(conn)
-	return elsewhere && w.own.Addr().IsLoopback()
+	return elsewhere && w.ownAddress.Addr().IsLoopback()
 }
 
-// isOwnAlias reports whether an address is where /etc/hosts puts this node's own name.
+// isOwnAlias reports whether this node's advertised name has resolved to a loopback address, as it often
+// does through /etc/hosts.
 func isOwnAlias(name, address, advertised string) bool {
 	addr, err := netip.ParseAddrPort(address)
 	return name == advertised && err == nil && addr.Addr().IsLoopback()

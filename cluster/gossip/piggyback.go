@@ -11,8 +11,7 @@ import (
 type Piggyback interface {
 	// Receive handles a broadcast message from another node.
 	Receive(message []byte)
-	// State returns the data for a full exchange, which happens at the start and
-	// periodically.
+	// State returns the data for a push/pull exchange, which happens at the start and periodically.
 	State() []byte
 	// MergeState handles what State returned on another node.
 	MergeState(state []byte)
@@ -31,21 +30,21 @@ const retransmitMult = 4
 // Waking the receiver of a packet costs more than the packet's bytes. So broadcasts normally travel in
 // packets that are sent anyway, and get packets of their own only in these two cases.
 const (
-	ownPacketsMax      = 3  // extra packets for a message about this node, so that it spreads at once
+	extraPacketsMax    = 3  // extra packets for a message about this node, so that it spreads at once
 	fullPacketMessages = 16 // this many queued telemetry samples fill most of a packet
 )
 
-// shouldFill reports whether to add queued broadcasts to a packet, given the packet's free bytes and the
+// shouldAddBroadcasts reports whether to add queued broadcasts to a packet, given the packet's free bytes and the
 // length of the queue. It also counts down the extra packets for this node's own broadcast.
-func (g *Gossip) shouldFill(free, waiting int) bool {
+func (g *Gossip) shouldAddBroadcasts(free, waiting int) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if free < g.freeMax {
+	if free < g.emptyPacketSpace {
 		return true // the packet has other content, so it is sent anyway
 	}
-	g.freeMax = free
-	if g.ownPacketsLeft > 0 {
-		g.ownPacketsLeft--
+	g.emptyPacketSpace = free
+	if g.extraPacketsLeft > 0 {
+		g.extraPacketsLeft--
 		return true
 	}
 	return waiting >= fullPacketMessages
@@ -56,22 +55,22 @@ func (g *Gossip) shouldFill(free, waiting int) bool {
 // message each time it sends it; the length of the result must not change. Broadcast may
 // be called before Run.
 func (g *Gossip) Broadcast(about string, message func() []byte) {
-	g.queue.QueueBroadcast(broadcast{about, message})
+	g.broadcasts.QueueBroadcast(broadcast{about, message})
 	if about == g.cfg.NodeID {
 		g.mu.Lock()
 		defer g.mu.Unlock()
-		g.ownPacketsLeft = min(ownPacketsMax, int(g.aliveCount.Load())-1)
+		g.extraPacketsLeft = min(extraPacketsMax, int(g.aliveCount.Load())-1)
 	}
 }
 
 // broadcast implements memberlist.NamedBroadcast.
 type broadcast struct {
-	about   string
+	subject string
 	message func() []byte
 }
 
 // Name returns the subject; a newer message about it replaces this one.
-func (b broadcast) Name() string { return b.about }
+func (b broadcast) Name() string { return b.subject }
 
 // Message returns the bytes to send.
 func (b broadcast) Message() []byte { return b.message() }

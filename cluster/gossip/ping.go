@@ -5,7 +5,7 @@ import "context"
 // Ping reports whether a node answers one packet in time. It uses the node's gossiped address if the node
 // is alive, and the given address otherwise.
 func (g *Gossip) Ping(ctx context.Context, node, address string) bool {
-	list := g.list.Load()
+	list := g.memberlist.Load()
 	if list == nil {
 		return false
 	}
@@ -29,7 +29,7 @@ func (g *Gossip) Ping(ctx context.Context, node, address string) bool {
 func (g *Gossip) Hears(node string) bool { return g.member(node).Alive }
 
 // Packets returns how many packets have arrived, including those that could not be read.
-func (g *Gossip) Packets() uint64 { return g.packets.Load() }
+func (g *Gossip) Packets() uint64 { return g.packetsReceived.Load() }
 
 func (g *Gossip) member(node string) Member {
 	g.mu.Lock()

@@ -13,29 +13,29 @@ import (
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
-// joinsMax limits the join attempts of one round. One that succeeds merges all members of
-// both sides, so a large cluster need not dial every missing node from every other.
-const joinsMax = 8
+// joinsPerRoundMax limits the join attempts in one round of rejoin. A single successful join merges the
+// member lists of both sides, so a node need not dial every missing node.
+const joinsPerRoundMax = 8
 
-// refreshesMax is how many names of live members are looked up in one round. With all of them, the load on the name
+// liveLookupsMax is how many names of live members are looked up in one round. With all of them, the load on the name
 // server would grow with the square of the cluster's size.
-const refreshesMax = 8
+const liveLookupsMax = 8
 
 // rejoin contacts some of the missing nodes every few seconds, because memberlist itself
 // never contacts a dead member. A member that has moved is contacted as soon as its old
 // address is dead.
-func (g *Gossip) rejoin(ctx context.Context, list *memberlist.Memberlist, wire *wire) {
+func (g *Gossip) rejoin(ctx context.Context, list *memberlist.Memberlist, wire *portTransport) {
 	for ctx.Err() == nil {
-		missing := g.missingAddresses(ctx, wire.own.String())
+		missing := g.missingAddresses(ctx, wire.ownAddress.String())
 		rand.Shuffle(len(missing), func(i, j int) { missing[i], missing[j] = missing[j], missing[i] })
-		missing = append(g.takeClaims(), missing...)
+		missing = append(g.takeMovedAddresses(), missing...)
 		var tries sync.WaitGroup
-		for _, address := range missing[:min(len(missing), joinsMax)] {
+		for _, address := range missing[:min(len(missing), joinsPerRoundMax)] {
 			tries.Go(func() { g.join(ctx, list, address) })
 		}
 		tries.Wait()
-		if g.found != nil {
-			g.found.SetTried()
+		if g.discovered != nil {
+			g.discovered.SetTried()
 		}
 		g.forgetDeadMembers(time.Now())
 		pause := g.cfg.Timing.Rejoin + rand.N(g.cfg.Timing.Rejoin/2+1)
@@ -44,7 +44,7 @@ func (g *Gossip) rejoin(ctx context.Context, list *memberlist.Memberlist, wire *
 		}
 		select {
 		case <-time.After(pause):
-		case <-g.moved:
+		case <-g.memberMoved:
 		case <-ctx.Done():
 		}
 	}
@@ -94,9 +94,9 @@ func oneLine(err error) string {
 func (g *Gossip) missingAddresses(ctx context.Context, own string) []string {
 	wanted := append(slices.Clone(g.cfg.Seeds), g.cfg.Known()...)
 	for _, m := range g.Members() {
-		// In the lobby, dead nodes are not contacted again. An unrelated node may have the address by now, and a
-		// node without a cluster id could not tell.
-		if !m.Alive && g.found == nil {
+		// In the lobby, dead nodes are not contacted again. An unrelated node may have the address by now, and
+		// without a cluster id this node could not recognize it as a stranger.
+		if !m.Alive && g.discovered == nil {
 			wanted = append(wanted, m.Gossip)
 		}
 	}
@@ -105,7 +105,7 @@ func (g *Gossip) missingAddresses(ctx context.Context, own string) []string {
 	var missing []string
 	for _, name := range g.namesToResolve(slices.Compact(wanted), living) {
 		addresses, err := g.cfg.Network.Resolve(ctx, name)
-		g.resolved[name] = addresses
+		g.resolvedNames[name] = addresses
 		if err != nil {
 			if ctx.Err() == nil && g.shouldLog(name, err.Error()) {
 				g.cfg.Logger.Info("cannot resolve the address, retrying", "address", name, "error", err)
@@ -122,11 +122,12 @@ func (g *Gossip) missingAddresses(ctx context.Context, own string) []string {
 	return slices.Compact(missing)
 }
 
-// namesToResolve returns the names that may lead to a missing node, and a random few of those that led to a live
-// member last time, since their addresses may change too. It forgets the addresses of names that are not wanted.
+// namesToResolve chooses the host names to look up in this round. It returns every name that is not known
+// to belong to a live member. It adds a random few names of live members, whose addresses may change too.
+// It also drops the cached addresses of names that are no longer wanted.
 func (g *Gossip) namesToResolve(wanted []string, living map[string]bool) []string {
-	last := g.resolved
-	g.resolved = make(map[string][]string, len(wanted))
+	last := g.resolvedNames
+	g.resolvedNames = make(map[string][]string, len(wanted))
 	gossipOf := map[string]string{}
 	for _, m := range g.Members() {
 		gossipOf[m.Meta.Node] = m.Gossip
@@ -134,7 +135,7 @@ func (g *Gossip) namesToResolve(wanted []string, living map[string]bool) []strin
 	var due, live []string
 	for _, name := range wanted {
 		addresses := last[name]
-		g.resolved[name] = addresses
+		g.resolvedNames[name] = addresses
 		address, isMember := gossipOf[name]
 		if !isMember && len(addresses) == 1 {
 			address = addresses[0] // a seed may be another name of a member
@@ -146,7 +147,7 @@ func (g *Gossip) namesToResolve(wanted []string, living map[string]bool) []strin
 		}
 	}
 	rand.Shuffle(len(live), func(i, j int) { live[i], live[j] = live[j], live[i] })
-	return append(due, live[:min(len(live), refreshesMax)]...)
+	return append(due, live[:min(len(live), liveLookupsMax)]...)
 }
 
 // aliveAddresses returns the addresses of live members, including this node.
@@ -160,12 +161,12 @@ func (g *Gossip) aliveAddresses() map[string]bool {
 	return living
 }
 
-// forgetDeadMembers removes members that have not been alive for forgetAfter.
+// forgetDeadMembers removes members that have not been alive for deadMemberTTL.
 func (g *Gossip) forgetDeadMembers(now time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for id, m := range g.members {
-		if !m.Alive && now.Sub(m.Since) > forgetAfter {
+		if !m.Alive && now.Sub(m.Since) > deadMemberTTL {
 			delete(g.members, id)
 		}
 	}

@@ -20,11 +20,11 @@ func TestFewLookupsOfLiveMembers(t *testing.T) {
 	round := func() []string {
 		due := g.namesToResolve(names, g.aliveAddresses())
 		for _, name := range due {
-			g.resolved[name] = []string{g.members[name].Gossip}
+			g.resolvedNames[name] = []string{g.members[name].Gossip}
 		}
 		return due
 	}
-	for i, want := range []int{len(names), refreshesMax, refreshesMax} {
+	for i, want := range []int{len(names), liveLookupsMax, liveLookupsMax} {
 		if got := len(round()); got != want {
 			t.Errorf("round %d has %d lookups, want %d", i, got, want)
 		}

@@ -18,10 +18,10 @@ import (
 	"github.com/holdfast-cluster/holdfast/fsm"
 )
 
-// A file consists of blocks: a header, and the encoded entries.
+// header precedes the encoded entries of each block in a history file.
 type header struct {
 	Magic uint32
-	Size  uint32 // of the entries
+	Size  uint32 // bytes of the encoded entries
 	Sum   uint32 // CRC-32C of the entries
 	Span  span
 }
@@ -30,7 +30,7 @@ const (
 	magic       = 0x48464831 // "HFH1"
 	fileSuffix  = ".history"
 	dataMax     = 1 << 30
-	headerBytes = 80 // with its own checksum
+	headerBytes = 80 // including the header's own checksum
 )
 
 func checksum(data []byte) uint32 { return crc32.Checksum(data, crc32.MakeTable(crc32.Castagnoli)) }
@@ -38,7 +38,7 @@ func checksum(data []byte) uint32 { return crc32.Checksum(data, crc32.MakeTable(
 // file is one of the store's files, open for reading and writing.
 type file struct {
 	*os.File
-	number int // in the order of their creation
+	number int // files are numbered in the order of their creation
 	size   int64
 }
 
@@ -48,10 +48,10 @@ func (b *block) encode() ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("encode history: %w", err)
 	}
-	return frame(b.span, data), nil
+	return prependHeader(b.span, data), nil
 }
 
-func frame(s span, data []byte) []byte {
+func prependHeader(s span, data []byte) []byte {
 	out := make([]byte, 0, headerBytes+len(data))
 	out, err := binary.Append(out, binary.BigEndian, header{magic, uint32(len(data)), checksum(data), s}) //nolint:gosec // at most dataMax
 	if err != nil {
@@ -74,27 +74,28 @@ func parseHeader(data []byte) (*block, error) {
 		checksum(fixed) != binary.BigEndian.Uint32(data[len(fixed):]) {
 		return nil, errDamaged
 	}
-	return &block{span: h.Span, sealed: true, size: int(h.Size), sum: h.Sum}, nil
+	return &block{span: h.Span, closed: true, size: int(h.Size), checksum: h.Sum}, nil
 }
 
-// data reads and checks the encoded entries of a written block.
-func (b *block) data() ([]byte, error) {
+// readData reads and checks the encoded entries of a written block.
+func (b *block) readData() ([]byte, error) {
 	data := make([]byte, b.size)
-	if _, err := b.file.ReadAt(data, b.at); err != nil {
+	if _, err := b.file.ReadAt(data, b.fileOffset); err != nil {
 		return nil, fmt.Errorf("read history: %w", err)
 	}
-	if checksum(data) != b.sum {
-		return nil, fmt.Errorf("%w: %s at %d", errDamaged, b.file.Name(), b.at)
+	if checksum(data) != b.checksum {
+		return nil, fmt.Errorf("%w: %s at %d", errDamaged, b.file.Name(), b.fileOffset)
 	}
 	return data, nil
 }
 
-// load returns the entries, or none if the block does not contain all words.
-func (b *block) load(words []string) ([]*fsm.Entry, error) {
+// loadEntries returns the block's entries. To speed up searches, it returns none for a block on disk that
+// lacks one of the search words.
+func (b *block) loadEntries(words []string) ([]*fsm.Entry, error) {
 	if b.file == nil {
 		return b.entries, nil
 	}
-	data, err := b.data()
+	data, err := b.readData()
 	if err != nil || slices.ContainsFunc(words, func(word string) bool { return !bytes.Contains(data, []byte(word)) }) {
 		return nil, err
 	}
@@ -107,16 +108,16 @@ func (s *Store) write(b *block) (*block, error) {
 	if err != nil {
 		return nil, err
 	}
-	return s.append(data)
+	return s.appendToFile(data)
 }
 
-// append appends an encoded block to the newest file, or to a new one if that is full.
-func (s *Store) append(data []byte) (*block, error) {
+// appendToFile appends an encoded block to the newest file, or to a new one if that is full.
+func (s *Store) appendToFile(data []byte) (*block, error) {
 	if err := s.cfg.Gate("history"); err != nil {
 		return nil, err
 	}
 	n := len(s.files)
-	if n == 0 || s.files[n-1].size >= s.cfg.SizeMax/filesPerSize {
+	if n == 0 || s.files[n-1].size >= s.cfg.SizeMax/filesAtSizeMax {
 		if err := s.newFile(); err != nil {
 			return nil, err
 		}
@@ -129,7 +130,7 @@ func (s *Store) append(data []byte) (*block, error) {
 	if err != nil {
 		return nil, err
 	}
-	b.file, b.at = f, f.size+int64(headerBytes)
+	b.file, b.fileOffset = f, f.size+int64(headerBytes)
 	f.size += int64(len(data))
 	return b, nil
 }
@@ -153,7 +154,7 @@ func (s *Store) newFile() error {
 
 // deleteOldestFiles deletes the files with the oldest entries while the total size exceeds the limit.
 func (s *Store) deleteOldestFiles() {
-	for s.size() > s.cfg.SizeMax && len(s.files) > 1 {
+	for s.totalBytes() > s.cfg.SizeMax && len(s.files) > 1 {
 		s.mu.Lock()
 		var oldest *file
 		newest := map[*file]uint64{}
@@ -168,26 +169,26 @@ func (s *Store) deleteOldestFiles() {
 			}
 		}
 		s.blocks = slices.DeleteFunc(slices.Clone(s.blocks), func(b *block) bool { return b.file == oldest })
-		s.full = true
+		s.hasDeletedOldest = true
 		s.mu.Unlock()
 		s.files = slices.DeleteFunc(s.files, func(f *file) bool { return f == oldest })
 		s.logWriteResult(errors.Join(os.Remove(oldest.Name()), oldest.Close()))
 	}
 }
 
-// size returns the bytes of all files.
-func (s *Store) size() (sum int64) {
+// totalBytes returns the bytes of all files.
+func (s *Store) totalBytes() (sum int64) {
 	for _, f := range s.files {
 		sum += f.size
 	}
 	return sum
 }
 
-// Open reads which blocks the directory has, and lets the store write there. A damaged end,
-// which a crash leaves, is cut off. It must be called before the first entry is added.
+// Open indexes the history files in a directory, and makes the store write there. It truncates a file whose
+// end is damaged, as after a crash. Open must be called before the first entry is added.
 func (s *Store) Open(dir string) error {
-	s.writing <- struct{}{}
-	defer func() { <-s.writing }()
+	s.writeLock <- struct{}{}
+	defer func() { <-s.writeLock }()
 	names, err := filepath.Glob(filepath.Join(dir, "*"+fileSuffix))
 	if err != nil {
 		return err
@@ -203,30 +204,30 @@ func (s *Store) Open(dir string) error {
 			return err
 		}
 		s.files = append(s.files, &file{File: f, number: number})
-		found, err := s.scan(s.files[len(s.files)-1], i == len(names)-1)
+		found, err := s.scanFile(s.files[len(s.files)-1], i == len(names)-1)
 		if err != nil {
 			return err
 		}
 		blocks = append(blocks, found...)
 	}
-	slices.SortStableFunc(blocks, compare)
+	slices.SortStableFunc(blocks, compareBlocks)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.dir, s.blocks = dir, blocks
 	if n := len(blocks); n > 0 {
-		s.until = blocks[n-1].Until
+		s.lastIndex = blocks[n-1].Until
 	}
 	return nil
 }
 
-// compare orders blocks by log index.
-func compare(a, b *block) int {
+// compareBlocks orders blocks by log index.
+func compareBlocks(a, b *block) int {
 	return cmp.Or(cmp.Compare(a.Until, b.Until), cmp.Compare(a.After, b.After))
 }
 
-// scan reads the headers of a file. Only the newest file can have blocks that were not
-// synced; of that one it also checks the entries.
-func (s *Store) scan(f *file, newest bool) (blocks []*block, err error) {
+// scanFile reads the block headers of a file. In the newest file it also verifies the entries' checksums,
+// because only that file can have blocks that were never synced.
+func (s *Store) scanFile(f *file, newest bool) (blocks []*block, err error) {
 	info, err := f.Stat()
 	if err != nil {
 		return nil, err
@@ -238,11 +239,11 @@ func (s *Store) scan(f *file, newest bool) (blocks []*block, err error) {
 		}
 		b, err := parseHeader(head)
 		if err == nil {
-			b.file, b.at = f, f.size+int64(headerBytes)
-			if b.at+int64(b.size) > info.Size() {
+			b.file, b.fileOffset = f, f.size+int64(headerBytes)
+			if b.fileOffset+int64(b.size) > info.Size() {
 				err = errDamaged
 			} else if newest {
-				_, err = b.data()
+				_, err = b.readData()
 			}
 		}
 		if err != nil {
@@ -250,13 +251,13 @@ func (s *Store) scan(f *file, newest bool) (blocks []*block, err error) {
 			return blocks, f.Truncate(f.size)
 		}
 		blocks = append(blocks, b)
-		f.size = b.at + int64(b.size)
+		f.size = b.fileOffset + int64(b.size)
 	}
 	return blocks, nil
 }
 
-// errHangs says that the disk has not answered within writeTimeout.
-var errHangs = errors.New("a write hangs; the files stay open until it ends")
+// errWriteHangs says that the disk has not answered within writeTimeout.
+var errWriteHangs = errors.New("a write hangs; the files stay open until it ends")
 
 // Close closes the files. If a write hangs, they stay open until it ends.
 func (s *Store) Close() error {
@@ -269,7 +270,7 @@ func (s *Store) Close() error {
 		s.dir, s.files = "", nil
 		failed <- errors.Join(errs...)
 	}) {
-		return errHangs
+		return errWriteHangs
 	}
 	return <-failed
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // Missed returns a channel that receives when there may be a new gap.
-func (s *Store) Missed() <-chan struct{} { return s.missed }
+func (s *Store) Missed() <-chan struct{} { return s.gapFound }
 
 // Block returns the encoded block that contains the given log index, or nil.
 func (s *Store) Block(index uint64) ([]byte, error) {
@@ -20,20 +20,20 @@ func (s *Store) Block(index uint64) ([]byte, error) {
 		s.mu.Unlock()
 		return nil, nil
 	}
-	found := s.blocks[i] // seal may drop it from the list
+	found := s.blocks[i] // read it first: closeLastBlock may drop it from the list
 	if i == len(s.blocks)-1 {
-		s.seal() // the caller may ask for the rest of it later
+		s.closeLastBlock() // the block must not change, because the caller fetches it in parts
 	}
 	b := *found
 	s.mu.Unlock()
 	if b.file == nil {
 		return b.encode()
 	}
-	data, err := b.data()
+	data, err := b.readData()
 	if err != nil {
 		return nil, err
 	}
-	return frame(b.span, data), nil
+	return prependHeader(b.span, data), nil
 }
 
 // Fill fetches missing blocks, the newest first, as long as there is room. fetch returns the
@@ -48,7 +48,7 @@ func (s *Store) Fill(ctx context.Context, fetch func(ctx context.Context, index 
 				complete = false
 				break
 			}
-			b, err := s.insert(data, index)
+			b, err := s.insertFetched(data, index)
 			if err != nil {
 				s.cfg.Logger.Warn("cannot add missing history from another node", "error", err)
 				complete = false
@@ -77,8 +77,8 @@ func (s *Store) gaps() []fsm.Gap {
 	})
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if n := len(all); n > 0 && s.full && all[n-1].After == 0 {
-		all = all[:n-1] // deleted to make room
+	if n := len(all); n > 0 && s.hasDeletedOldest && all[n-1].After == 0 {
+		all = all[:n-1] // skip the oldest gap: its blocks were deleted to make room
 	}
 	return all
 }
@@ -99,9 +99,9 @@ func (s *Store) Stats() (bytes int64, began time.Time, gaps int) {
 	return bytes, began, len(s.gaps())
 }
 
-// insert adds a block of another node that has the entry of that index. It returns nil if
-// there is no room.
-func (s *Store) insert(data []byte, index uint64) (*block, error) {
+// insertFetched validates and stores a block fetched from another node. The block must contain the given
+// log index. It returns nil if there is no room.
+func (s *Store) insertFetched(data []byte, index uint64) (*block, error) {
 	b, err := parseHeader(data)
 	if err != nil || len(data) != headerBytes+b.size || b.After >= index || index > b.Until {
 		return nil, fmt.Errorf("%w: the answer is not the block of entry %d", errDamaged, index)
@@ -111,24 +111,24 @@ func (s *Store) insert(data []byte, index uint64) (*block, error) {
 	}
 	var added *block
 	if !s.withWriteLock(func() { added, err = s.insertBlock(data) }) {
-		return nil, errHangs
+		return nil, errWriteHangs
 	}
 	return added, err
 }
 
 // insertBlock writes a block that another node sent. It returns nil if there is no room.
 func (s *Store) insertBlock(data []byte) (*block, error) {
-	if s.dir == "" || s.size()+int64(len(data)) > s.cfg.SizeMax {
+	if s.dir == "" || s.totalBytes()+int64(len(data)) > s.cfg.SizeMax {
 		return nil, nil
 	}
-	b, err := s.append(data)
+	b, err := s.appendToFile(data)
 	if err != nil {
 		return nil, err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.seal() // the fetched block may sort after the open one, and only the last block may be open
-	at, _ := slices.BinarySearchFunc(s.blocks, b, compare)
+	s.closeLastBlock() // the fetched block may sort after the open one, and only the last block may be open
+	at, _ := slices.BinarySearchFunc(s.blocks, b, compareBlocks)
 	s.blocks = slices.Insert(slices.Clone(s.blocks), at, b)
 	return b, nil
 }

@@ -19,9 +19,9 @@ import (
 const SizeDefault = 1 << 30
 
 const (
-	blockChanges = 1024 // changes after which a block is written
-	queueMax     = 64   // blocks that wait for a slow disk; more are dropped
-	filesPerSize = 16   // files are deleted as a whole, so each holds this fraction of SizeMax
+	changesPerBlock = 1024 // changes after which a block is written
+	queuedBlocksMax = 64   // blocks that wait for a slow disk; more are dropped
+	filesAtSizeMax  = 16   // files are deleted as a whole, so each holds this fraction of SizeMax
 
 	// writeTimeout is how long anybody waits for the disk. It may hang, and that must not keep the
 	// node from stopping.
@@ -37,20 +37,20 @@ type Config struct {
 
 // Store is the history of one node.
 type Store struct {
-	cfg     Config
-	work    chan struct{} // size 1: a block waits to be written
-	missed  chan struct{} // size 1: there may be a new gap
-	writing chan struct{} // size 1: held while files are written
+	cfg        Config
+	blockReady chan struct{} // size 1: a block waits to be written
+	gapFound   chan struct{} // size 1: there may be a new gap
+	writeLock  chan struct{} // size 1: held while files are written
 
-	mu     sync.Mutex
-	blocks []*block // oldest first; only the last one may change, and only until it is sealed
-	until  uint64   // index of the last entry that was added
-	full   bool     // old blocks have been deleted
+	mu               sync.Mutex
+	blocks           []*block // oldest first; only the last one may change, and only until it is closed
+	lastIndex        uint64   // index of the last entry that was added
+	hasDeletedOldest bool     // old blocks have been deleted
 
-	// The semaphore s.writing guards the fields below.
-	dir     string
-	files   []*file // oldest first; the last one is written to
-	failing bool    // the last write failed
+	// The semaphore writeLock guards the fields below.
+	dir             string
+	files           []*file // oldest first; the last one is written to
+	lastWriteFailed bool    // the last write failed
 }
 
 // span says which part of the log a block covers.
@@ -58,21 +58,21 @@ type span struct {
 	After, Until   uint64 // log indexes: After < index <= Until
 	Base, Revision uint64 // revisions before and after the block
 	First, Last    int64  // lowest and highest wall time, in milliseconds
-	Lineage        uint64 // hash
+	Lineage        uint64 // a hash of the lineage
 	Kinds          fsm.Changed
 }
 
 // block is a run of consecutive history entries. They stay in memory until the block is written.
 type block struct {
 	span
-	entries []*fsm.Entry
-	changes int
-	sealed  bool
+	entries     []*fsm.Entry
+	changeCount int
+	closed      bool
 
-	file *file // nil = not written yet
-	at   int64 // position of the data in the file
-	size int   // bytes of the data
-	sum  uint32
+	file       *file // nil = not written yet
+	fileOffset int64 // position of the data in the file
+	size       int   // bytes of the data
+	checksum   uint32
 }
 
 // New returns an empty store, which keeps its blocks in memory until Open.
@@ -81,71 +81,73 @@ func New(cfg Config) *Store {
 	if cfg.Gate == nil {
 		cfg.Gate = func(string) error { return nil }
 	}
-	return &Store{cfg: cfg, work: make(chan struct{}, 1), missed: make(chan struct{}, 1), writing: make(chan struct{}, 1)}
+	return &Store{
+		cfg: cfg, blockReady: make(chan struct{}, 1), gapFound: make(chan struct{}, 1), writeLock: make(chan struct{}, 1),
+	}
 }
 
 // Add appends what an entry has changed. It ignores entries that it has already.
 func (s *Store) Add(e *fsm.Entry) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if e.Index <= s.until {
+	if e.Index <= s.lastIndex {
 		return
 	}
-	b, lineage := s.last(), crc64.Checksum([]byte(e.Lineage), crc64.MakeTable(crc64.ECMA))
-	if b == nil || b.sealed || b.changes >= blockChanges || b.Lineage != lineage || e.After > s.until {
-		s.seal()
-		b = &block{span: span{After: s.until, Base: uint64(e.Base), Lineage: lineage}}
-		if e.After > s.until {
+	b, lineage := s.lastBlock(), crc64.Checksum([]byte(e.Lineage), crc64.MakeTable(crc64.ECMA))
+	if b == nil || b.closed || b.changeCount >= changesPerBlock || b.Lineage != lineage || e.After > s.lastIndex {
+		s.closeLastBlock()
+		b = &block{span: span{After: s.lastIndex, Base: uint64(e.Base), Lineage: lineage}}
+		if e.After > s.lastIndex {
 			b.After = e.After
-			chans.Signal(s.missed)
+			chans.Signal(s.gapFound)
 		}
 		s.blocks = append(s.blocks, b)
 	}
-	s.until, b.Until, b.Revision = e.Index, e.Index, uint64(e.Revision)
+	s.lastIndex, b.Until, b.Revision = e.Index, e.Index, uint64(e.Revision)
 	if !e.Wall.IsZero() {
 		ms := e.Wall.UnixMilli()
 		b.First, b.Last = min(cmp.Or(b.First, ms), ms), max(b.Last, ms)
 	}
 	if !e.Empty() {
-		b.entries, b.changes, b.Kinds = append(b.entries, e), b.changes+e.Changes(), b.Kinds|e.Kinds()
+		b.entries, b.changeCount, b.Kinds = append(b.entries, e), b.changeCount+e.Changes(), b.Kinds|e.Kinds()
 	}
 }
 
-// last returns the newest block, or nil.
-func (s *Store) last() *block {
+// lastBlock returns the newest block, or nil.
+func (s *Store) lastBlock() *block {
 	if len(s.blocks) == 0 {
 		return nil
 	}
 	return s.blocks[len(s.blocks)-1]
 }
 
-// seal ends the block that is being filled, so that it can be written.
-func (s *Store) seal() {
-	b := s.last()
-	if b == nil || b.sealed {
+// closeLastBlock ends the block that is being filled, so that it can be written.
+func (s *Store) closeLastBlock() {
+	b := s.lastBlock()
+	if b == nil || b.closed {
 		return
 	}
-	b.sealed = true
+	b.closed = true
 	waiting := 0
 	for i := len(s.blocks) - 1; i >= 0 && s.blocks[i].file == nil; i-- {
 		waiting++
 	}
-	if waiting > queueMax { // the disk is too slow: leave a gap
+	if waiting > queuedBlocksMax { // the disk is too slow: leave a gap
 		s.blocks = s.blocks[:len(s.blocks)-1]
-		chans.Signal(s.missed)
+		chans.Signal(s.gapFound)
 	}
-	chans.Signal(s.work)
+	chans.Signal(s.blockReady)
 }
 
-// Run writes blocks until ctx ends, and then the rest.
+// Run writes blocks until ctx ends, and then writes the remaining ones.
 func (s *Store) Run(ctx context.Context) error {
 	for {
 		select {
 		case <-ctx.Done():
 			s.Sync()
 			return nil
-		case <-s.work:
-			s.withWriteLock(s.writeAll)
+		case <-s.blockReady:
+			s.withWriteLock(s.writeClosedBlocks)
 		}
 	}
 }
@@ -154,9 +156,9 @@ func (s *Store) Run(ctx context.Context) error {
 func (s *Store) Sync() {
 	s.withWriteLock(func() {
 		s.mu.Lock()
-		s.seal()
+		s.closeLastBlock()
 		s.mu.Unlock()
-		s.writeAll()
+		s.writeClosedBlocks()
 		if n := len(s.files); n > 0 {
 			s.logWriteResult(s.files[n-1].Sync())
 		}
@@ -169,8 +171,8 @@ func (s *Store) withWriteLock(write func()) bool {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		s.writing <- struct{}{}
-		defer func() { <-s.writing }()
+		s.writeLock <- struct{}{}
+		defer func() { <-s.writeLock }()
 		write()
 	}()
 	timer := time.NewTimer(writeTimeout)
@@ -183,11 +185,11 @@ func (s *Store) withWriteLock(write func()) bool {
 	}
 }
 
-// writeAll writes the sealed blocks.
-func (s *Store) writeAll() {
+// writeClosedBlocks writes all closed blocks that are still in memory to disk.
+func (s *Store) writeClosedBlocks() {
 	for {
 		s.mu.Lock()
-		i := slices.IndexFunc(s.blocks, func(b *block) bool { return b.file == nil && b.sealed })
+		i := slices.IndexFunc(s.blocks, func(b *block) bool { return b.file == nil && b.closed })
 		if i < 0 || s.dir == "" {
 			s.mu.Unlock()
 			return
@@ -200,7 +202,7 @@ func (s *Store) writeAll() {
 		i = slices.Index(s.blocks, b)
 		if err != nil {
 			s.blocks = slices.Delete(slices.Clone(s.blocks), i, i+1)
-			chans.Signal(s.missed)
+			chans.Signal(s.gapFound)
 		} else {
 			s.blocks[i] = written
 		}
@@ -212,19 +214,19 @@ func (s *Store) writeAll() {
 // logWriteResult logs when writes begin to fail, and when they succeed again.
 func (s *Store) logWriteResult(err error) {
 	switch {
-	case err != nil && !s.failing:
+	case err != nil && !s.lastWriteFailed:
 		s.cfg.Logger.Warn("cannot write the history: decisions and acts of this time may be missing from answers of this node", "error", err)
-	case err == nil && s.failing:
+	case err == nil && s.lastWriteFailed:
 		s.cfg.Logger.Info("the history is written again")
 	}
-	s.failing = err != nil
+	s.lastWriteFailed = err != nil
 }
 
 // Walk calls the callbacks of w with the selected entries and the gaps between them, newest first.
 func (s *Store) Walk(w fsm.Walk) {
 	s.mu.Lock()
 	blocks := slices.Clone(s.blocks)
-	if n := len(blocks); n > 0 && !blocks[n-1].sealed {
+	if n := len(blocks); n > 0 && !blocks[n-1].closed {
 		open := *blocks[n-1]
 		blocks[n-1] = &open
 	}
@@ -242,7 +244,7 @@ func (s *Store) Walk(w fsm.Walk) {
 			return
 		}
 		if b.matches(&w) {
-			entries, err := b.load(w.Words)
+			entries, err := b.loadEntries(w.Words)
 			if err != nil {
 				s.cfg.Logger.Warn("a block of the history is damaged", "error", err)
 				start := block{span: span{Until: b.After, Revision: b.Base, Last: b.First}}

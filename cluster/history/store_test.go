@@ -115,7 +115,7 @@ func TestDamage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	second := int(s.blocks[1].at)
+	second := int(s.blocks[1].fileOffset)
 	for _, c := range []struct {
 		what string
 		data []byte
@@ -218,8 +218,8 @@ func TestFill(t *testing.T) {
 	s.add(7011, 7300) // the other node's last block has some of these
 	is(t, s, "filled", "1-50 gap 100-7300")
 	s.Sync()
-	if bytes, _, gaps := s.Stats(); bytes == 0 || bytes != s.size() || gaps != 1 {
-		t.Errorf("on disk: %d bytes with %d gaps, the files have %d bytes", bytes, gaps, s.size())
+	if bytes, _, gaps := s.Stats(); bytes == 0 || bytes != s.totalBytes() || gaps != 1 {
+		t.Errorf("on disk: %d bytes with %d gaps, the files have %d bytes", bytes, gaps, s.totalBytes())
 	}
 	is(t, open(t, dir, 0), "after a restart", "1-50 gap 100-7300")
 }
@@ -253,7 +253,7 @@ func TestHangingDisk(t *testing.T) {
 		if err := s.Run(ctx); err != nil {
 			t.Error(err)
 		}
-		if err := s.Close(); !errors.Is(err, errHangs) {
+		if err := s.Close(); !errors.Is(err, errWriteHangs) {
 			t.Errorf("closed: %v", err)
 		}
 		close(hangs)
@@ -264,7 +264,7 @@ func TestHangingDisk(t *testing.T) {
 // A peer gets the newest block also while the store drops blocks because none reaches the disk.
 func TestBlockWhileQueueIsFull(t *testing.T) {
 	s := New(Config{Logger: hclog.NewNullLogger()})
-	for index := uint64(1); index <= queueMax+2; index++ {
+	for index := uint64(1); index <= queuedBlocksMax+2; index++ {
 		s.add(index, index)
 		if data, err := s.Block(index); err != nil || data == nil {
 			t.Fatalf("block %d: %d bytes, %v", index, len(data), err)

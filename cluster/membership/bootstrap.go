@@ -23,12 +23,12 @@ import (
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
-// Times and limits of bootstrapping and joining.
+// Intervals, timeouts and limits of bootstrapping and joining.
 const (
-	stepEvery     = 200 * time.Millisecond
-	pledgeTimeout = 2 * time.Second
-	callsMax      = 32 // requests in flight, and servers listed in one request
-	resolveEvery  = 30 * time.Second
+	bootstrapStepEvery = 200 * time.Millisecond
+	pledgeTimeout      = 2 * time.Second
+	pledgeCallsMax     = 32 // requests in flight, and servers listed in one request
+	resolveSeedsEvery  = 30 * time.Second
 	// firstJoinTimeout is long because the leader admits nodes one at a time, and many may join at once.
 	firstJoinTimeout = 30 * time.Second
 )
@@ -41,23 +41,23 @@ const (
 //
 // Its state belongs to the goroutine of [bootstrapper.run]. Other goroutines use [bootstrapper.runOnLoop].
 type bootstrapper struct {
-	member        *Member
-	consensus     *consensus.Runtime
-	log           hclog.Logger
-	dir           *timeLimitedDir
-	machine       *pledge.Machine
-	self          pledge.Server
-	tasks         chan func() // functions to call on the goroutine of run
-	callSlots     chan struct{}
-	inFlight      sync.WaitGroup
-	seen          discovered
-	seeds         []string
-	resolvedAt    time.Time
-	resolving     bool
-	attempts      attempts // failed joins; written only by the join in progress
-	joining       bool
-	loggedWaiting string
-	ended         chan struct{} // closed when run has returned
+	member           *Member
+	consensus        *consensus.Runtime
+	log              hclog.Logger
+	dir              *timeLimitedDir
+	pledgeMachine    *pledge.Machine
+	self             pledge.Server
+	tasks            chan func() // functions to call on the goroutine of run
+	callSlots        chan struct{}
+	backgroundCalls  sync.WaitGroup
+	discovered       discoveredServers
+	seeds            []string
+	seedsResolvedAt  time.Time
+	resolvingSeeds   bool
+	joinAttempts     joinAttempts // failed joins; written only by the join in progress
+	joining          bool
+	loggedWaitReason string
+	runEnded         chan struct{} // closed when run has returned
 
 	lobby           *lobby.Lobby
 	voters          []lobby.Peer // the cluster's voters, from the last member that listed them
@@ -70,11 +70,11 @@ func (m *Member) Open(dir *datadir.Dir) error {
 		member: m, consensus: m.cfg.Consensus, log: m.log,
 		dir:   &timeLimitedDir{Dir: dir, heartbeat: m.cfg.Consensus.Heartbeat},
 		self:  pledge.Server{NodeID: string(m.cfg.Announce.Node), Instance: dir.Instance(), Address: m.cfg.Port.AdvertiseAddr()},
-		tasks: make(chan func()), callSlots: make(chan struct{}, callsMax), ended: make(chan struct{}),
+		tasks: make(chan func()), callSlots: make(chan struct{}, pledgeCallsMax), runEnded: make(chan struct{}),
 	}
-	b.seen = newDiscovered(m.cfg.Cluster, b.self.Instance)
+	b.discovered = newDiscoveredServers(m.cfg.Cluster, b.self.Instance)
 	var err error
-	b.machine, err = pledge.New(pledge.Config{
+	b.pledgeMachine, err = pledge.New(pledge.Config{
 		Self: b.self, Cluster: m.cfg.Cluster, ClusterID: dir.Cluster().ID, Expect: m.bootstrapExpect(dir),
 		Heartbeat: b.consensus.Heartbeat(), NewID: uuid.NewString, Jitter: jitter,
 	}, b.dir)
@@ -82,14 +82,14 @@ func (m *Member) Open(dir *datadir.Dir) error {
 		return err
 	}
 	b.publishPledge()
-	m.bootstrap.Store(b)
+	m.bootstrapper.Store(b)
 	return nil
 }
 
 // Run brings this node into its cluster and answers other nodes that want to enter, until
 // ctx ends.
 func (m *Member) Run(ctx context.Context) error {
-	b := m.bootstrap.Load()
+	b := m.bootstrapper.Load()
 	b.lobby = lobby.From(ctx)
 	m.hasLobby.Store(b.lobby != nil)
 	if b.lobby == nil {
@@ -109,15 +109,15 @@ func jitter(bound time.Duration) time.Duration {
 }
 
 func (b *bootstrapper) run(ctx context.Context) error {
-	defer b.inFlight.Wait()
-	defer close(b.ended)
+	defer b.backgroundCalls.Wait()
+	defer close(b.runEnded)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	if b.dir.Fresh() {
 		status := b.statusRequest()
-		b.inFlight.Go(func() { b.member.watchSeeds(ctx, status) })
+		b.backgroundCalls.Go(func() { b.member.watchSeeds(ctx, status) })
 	}
-	ticker := time.NewTicker(stepEvery)
+	ticker := time.NewTicker(bootstrapStepEvery)
 	defer ticker.Stop()
 	for {
 		if err := b.step(ctx); err != nil {
@@ -149,7 +149,7 @@ func (b *bootstrapper) runOnLoop(ctx context.Context, f func()) error {
 	case b.tasks <- func() { defer close(done); f() }:
 		<-done
 		return nil
-	case <-b.ended:
+	case <-b.runEnded:
 		return consensus.ErrStopped
 	case <-ctx.Done():
 		return ctx.Err()
@@ -160,25 +160,25 @@ func (b *bootstrapper) runOnLoop(ctx context.Context, f func()) error {
 // decided. Otherwise it sends the pledge requests that are due, and starts to join if a cluster has been
 // found.
 func (b *bootstrapper) step(ctx context.Context) error {
-	if b.dir.failed != nil {
-		return b.dir.failed
+	if b.dir.fatalErr != nil {
+		return b.dir.fatalErr
 	}
 	if !b.dir.Fresh() {
 		return nil
 	}
-	b.adoptHeartbeat(ctx)
+	b.usePledgedHeartbeat(ctx)
 	if err := b.bootstrap(ctx); err != nil || !b.dir.Fresh() {
 		return err
 	}
 	if b.resolveSeeds(ctx); b.seeds == nil && len(b.member.cfg.Seeds) > 0 {
 		return nil // the pledge protocol must not start before the seeds are resolved
 	}
-	_, pledged := b.machine.Pledge()
+	_, pledged := b.pledgeMachine.Pledge()
 	if b.joining && !pledged {
 		return nil // a cluster is found, so there is nobody else to ask
 	}
 	now := time.Now()
-	sends, err := b.machine.Tick(now, pledge.View{Servers: b.seen.all(now), Seeds: b.seeds})
+	sends, err := b.pledgeMachine.Tick(now, pledge.View{Servers: b.discovered.allRecent(now), Seeds: b.seeds})
 	if err != nil {
 		return err
 	}
@@ -186,22 +186,22 @@ func (b *bootstrapper) step(ctx context.Context) error {
 	for _, send := range sends {
 		b.sendRequest(ctx, send)
 	}
-	if _, pledged := b.machine.Pledge(); !pledged && !b.joining {
+	if _, pledged := b.pledgeMachine.Pledge(); !pledged && !b.joining {
 		b.askGossipedPeers(ctx, now)
 		b.join(ctx)
 	}
-	if waiting := b.machine.Waiting(); waiting != b.loggedWaiting {
-		b.loggedWaiting = waiting
-		b.member.progress.setWaiting(waiting)
+	if waiting := b.pledgeMachine.Waiting(); waiting != b.loggedWaitReason {
+		b.loggedWaitReason = waiting
+		b.member.joinProgress.setWaiting(waiting)
 		b.log.Info("not in a cluster yet", "waiting", waiting)
 	}
 	return nil
 }
 
-// adoptHeartbeat switches raft to the heartbeat timeout of the proposal that this node has pledged to,
+// usePledgedHeartbeat switches raft to the heartbeat timeout of the proposal that this node has pledged to,
 // before other servers may connect. If that fails, the next step tries again.
-func (b *bootstrapper) adoptHeartbeat(ctx context.Context) {
-	p, ok := b.machine.Pledge()
+func (b *bootstrapper) usePledgedHeartbeat(ctx context.Context) {
+	p, ok := b.pledgeMachine.Pledge()
 	if ok && p.Heartbeat > 0 && b.dir.Fresh() && p.Heartbeat != b.consensus.Heartbeat() {
 		if err := b.consensus.SetHeartbeat(ctx, p.Heartbeat, "requested by the bootstrap servers"); err != nil && ctx.Err() == nil {
 			b.log.Warn("cannot change to the heartbeat of the pledge", "error", err)
@@ -211,17 +211,17 @@ func (b *bootstrapper) adoptHeartbeat(ctx context.Context) {
 
 // publishPledge makes the current pledge visible to Admit.
 func (b *bootstrapper) publishPledge() {
-	if p, ok := b.machine.Pledge(); ok {
-		b.member.pledged.Store(&p)
+	if p, ok := b.pledgeMachine.Pledge(); ok {
+		b.member.pledgedProposal.Store(&p)
 		return
 	}
-	b.member.pledged.Store(nil)
+	b.member.pledgedProposal.Store(nil)
 }
 
 // bootstrap creates the cluster if this node's own proposal is decided. After a crash, it
 // safely repeats all steps.
 func (b *bootstrapper) bootstrap(ctx context.Context) error {
-	p, ok := b.machine.Decided()
+	p, ok := b.pledgeMachine.Decided()
 	if !ok {
 		return nil
 	}
@@ -244,8 +244,8 @@ func (b *bootstrapper) becomeMember(clusterID string) error {
 	if err := b.dir.SetClusterID(clusterID); err != nil {
 		return err
 	}
-	b.member.id.Store(idsOf(b.dir.Dir))
-	if err := b.machine.Joined(clusterID); err != nil {
+	b.member.ids.Store(idsOf(b.dir.Dir))
+	if err := b.pledgeMachine.Joined(clusterID); err != nil {
 		return err
 	}
 	b.publishPledge()
@@ -263,12 +263,12 @@ func (b *bootstrapper) admitRaft(peer transport.Identity) error {
 	}
 	err := errors.New("no longer pledged to this cluster")
 	if ended := b.runOnLoop(context.Background(), func() {
-		switch p, ok := b.machine.Pledge(); {
+		switch p, ok := b.pledgeMachine.Pledge(); {
 		case !b.dir.Fresh():
 			err = nil
 		case ok && p.Allows(peer.ClusterID, peer.Node, peer.Instance):
 			err = b.becomeMember(p.ClusterID)
-			b.dir.failed = err
+			b.dir.fatalErr = err
 		}
 	}); ended != nil {
 		return ended
@@ -283,9 +283,11 @@ func (b *bootstrapper) sendRequest(ctx context.Context, send pledge.Send) {
 	default:
 		return // too many calls are in flight; the request is repeated later
 	}
-	to, body := b.seen.target(send), rpc.PledgeRequest{Request: send.Request, Known: b.seen.recentContacts(time.Now())}
+	to, body := b.discovered.target(send), rpc.PledgeRequest{
+		Request: send.Request, Known: b.discovered.recentContacts(time.Now()),
+	}
 	body.Key = b.member.keyProof()
-	b.inFlight.Go(func() {
+	b.backgroundCalls.Go(func() {
 		defer func() { <-b.callSlots }()
 		calling, cancel := context.WithTimeout(ctx, pledgeTimeout)
 		defer cancel()
@@ -307,7 +309,7 @@ func (b *bootstrapper) handleAnswer(send pledge.Send, reply seeds.Answer, err er
 		// A failed call to a gossiped address must not count as asking a seed. A seed's name may later resolve to
 		// that address, and every seed must be asked before a bootstrap.
 		if !isToGossipedPeer(send) { // docs/internals/rules.md#s15
-			b.machine.Failed(send)
+			b.pledgeMachine.Failed(send)
 		}
 		b.log.Debug("no answer to a pledge request", "address", send.To, "error", err)
 		return
@@ -318,7 +320,7 @@ func (b *bootstrapper) handleAnswer(send pledge.Send, reply seeds.Answer, err er
 	if len(reply.Voters) > 0 {
 		b.voters = reply.Voters
 	}
-	_, found := b.machine.Member()
+	_, found := b.pledgeMachine.Member()
 	if found && send.Request.Kind == pledge.KindStatus && (reply.KeyMismatch != "" || reply.Leaderless) {
 		return // a join through this peer would fail, so keep the member that is already known
 	}
@@ -327,10 +329,10 @@ func (b *bootstrapper) handleAnswer(send pledge.Send, reply seeds.Answer, err er
 		isContact = !isToGossipedPeer(send) // contacts are polled, and polling all members would not scale
 	}
 	if isContact {
-		b.seen.addContact(reply.Answer.From, reply.Answer.Cluster)
+		b.discovered.addContact(reply.Answer.From, reply.Answer.Cluster)
 	}
-	b.recordReported(reply.Known)
-	if err := b.machine.Answered(time.Now(), send, reply.Answer); err != nil {
+	b.recordReportedServers(reply.Known)
+	if err := b.pledgeMachine.Answered(time.Now(), send, reply.Answer); err != nil {
 		b.log.Error("pledge failed", "error", err) // the next step returns the error
 	}
 }
@@ -340,7 +342,7 @@ func (m *Member) AnswerPledge(ctx context.Context, peer transport.Identity, aske
 	if from := &asked.Request.From; from.Instance != peer.Instance || from.NodeID != peer.Node {
 		return rpc.PledgeAnswer{}, errors.New("a node can only pledge as itself")
 	}
-	b := m.bootstrap.Load()
+	b := m.bootstrapper.Load()
 	if b == nil {
 		return rpc.PledgeAnswer{}, consensus.ErrStopped
 	}
@@ -351,19 +353,19 @@ func (m *Member) AnswerPledge(ctx context.Context, peer transport.Identity, aske
 	case m.ClusterID() != "": // a member answers despite a wrong key, or the peer might bootstrap a second cluster
 		reply.KeyMismatch = mismatch
 		reply.Leaderless = m.cfg.Consensus.Leader() == nil
-	case mismatch != "" && (kind == pledge.KindStatus || kind == pledge.KindAsk): // releases need no key
-		return reply, m.refuseKey(peer, mismatch)
+	case mismatch != "" && (kind == pledge.KindStatus || kind == pledge.KindAsk): // other kinds need no key
+		return reply, m.refuseGossipKey(peer, mismatch)
 	}
 	var err error
 	if ended := b.runOnLoop(ctx, func() {
 		if asked.Request.Expect > 0 { // only bootstrap servers are worth polling
-			b.seen.addContact(asked.Request.From, asked.Request.Cluster)
+			b.discovered.addContact(asked.Request.From, asked.Request.Cluster)
 		}
-		b.recordReported(asked.Known)
-		reply.Answer, err = b.machine.Handle(asked.Request)
-		b.adoptHeartbeat(ctx)
+		b.recordReportedServers(asked.Known)
+		reply.Answer, err = b.pledgeMachine.Handle(asked.Request)
+		b.usePledgedHeartbeat(ctx)
 		if mismatch == "" {
-			reply.Known = b.seen.recentContacts(time.Now())
+			reply.Known = b.discovered.recentContacts(time.Now())
 		}
 		b.publishPledge()
 	}); ended != nil {
@@ -374,35 +376,35 @@ func (m *Member) AnswerPledge(ctx context.Context, peer transport.Identity, aske
 
 // resolveSeeds resolves the seeds periodically, because their addresses may change.
 func (b *bootstrapper) resolveSeeds(ctx context.Context) {
-	if b.resolving || time.Since(b.resolvedAt) < resolveEvery {
+	if b.resolvingSeeds || time.Since(b.seedsResolvedAt) < resolveSeedsEvery {
 		return
 	}
-	b.resolving = true
-	b.inFlight.Go(func() {
+	b.resolvingSeeds = true
+	b.backgroundCalls.Go(func() {
 		calling, cancel := context.WithTimeout(ctx, pledgeTimeout)
 		defer cancel()
 		seeds := b.member.seedAddresses(calling)
 		b.awaitLobby(ctx)
-		_ = b.runOnLoop(ctx, func() { b.resolving, b.resolvedAt, b.seeds = false, time.Now(), seeds })
+		_ = b.runOnLoop(ctx, func() { b.resolvingSeeds, b.seedsResolvedAt, b.seeds = false, time.Now(), seeds })
 	})
 }
 
 // join asks a member of the cluster that was found to let this node join.
 func (b *bootstrapper) join(ctx context.Context) {
-	bootstrap, ok := b.machine.Member()
+	bootstrap, ok := b.pledgeMachine.Member()
 	if !ok {
 		return
 	}
 	b.joining = true
-	b.inFlight.Go(func() {
+	b.backgroundCalls.Go(func() {
 		calling, cancel := context.WithTimeout(ctx, firstJoinTimeout)
 		answer, err := b.member.joinVia(calling, bootstrap.From.Address)
 		cancel()
 		if err != nil {
-			b.member.progress.setFailure(err)
-			b.attempts.recordFailure()
-			b.member.logNotJoined(b.attempts, err)
-			wait.Sleep(ctx, wait.Backoff(min(b.attempts.failures, 6)))
+			b.member.joinProgress.setFailure(err)
+			b.joinAttempts.recordFailure()
+			b.member.logNotJoined(b.joinAttempts, err)
+			wait.Sleep(ctx, wait.Backoff(min(b.joinAttempts.failures, 6)))
 		}
 		_ = b.runOnLoop(ctx, func() { b.handleJoinAnswer(ctx, answer, err) })
 	})
@@ -415,13 +417,13 @@ func (b *bootstrapper) handleJoinAnswer(ctx context.Context, answer rpc.JoinAnsw
 	if err != nil || !b.dir.Fresh() {
 		return
 	}
-	if h := answer.Heartbeat; h == tuning.Step(h) && h != b.consensus.Heartbeat() { // raft supports only the standard steps
+	if h := answer.Heartbeat; h == tuning.Step(h) && h != b.consensus.Heartbeat() { // accept only a standard timeout
 		if err := b.consensus.SetHeartbeat(ctx, h, "used by the cluster"); err != nil {
 			return // join again in the next step
 		}
 	}
 	if err := b.becomeMember(answer.ClusterID); err != nil {
-		b.dir.failed = err
+		b.dir.fatalErr = err
 		return
 	}
 	b.log.Info("joined the cluster", "cluster_id", answer.ClusterID)

@@ -11,33 +11,34 @@ import (
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
-// oldAddressTimeout is how long a process has to answer at an address that may be out of date. A
-// node that restarts at a new address waits this long for its old one.
+// oldAddressTimeout limits a dial to an address that may be out of date. When a node restarts at a new
+// address, the check that its old process is gone can take this long.
 const oldAddressTimeout = time.Second
 
-// successorsMax limits the size of [successors]. Evicted entries are checked again.
-const successorsMax = 4096
+// successorCacheMax limits the size of [successorCache]. Evicted entries are checked again.
+const successorCacheMax = 4096
 
-// successors caches which process has replaced one that the state still lists, so that
-// not every stream of the new process needs a check.
-type successors struct {
-	mu sync.Mutex
-	of map[string]string // maps the id of a replaced process to that of its successor
+// successorCache remembers that a node's old process is gone, and which process has replaced it, while the
+// replicated state still lists the old one. Without the cache, each stream from the new process would cause
+// a dial to the old one.
+type successorCache struct {
+	mu           sync.Mutex
+	byOldProcess map[string]string // maps the id of a replaced process to that of its successor
 }
 
-func (s *successors) has(gone, now string) bool {
+func (s *successorCache) has(gone, now string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.of[gone] == now
+	return s.byOldProcess[gone] == now
 }
 
-func (s *successors) set(gone, now string) {
+func (s *successorCache) set(gone, now string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.of == nil || len(s.of) >= successorsMax {
-		s.of = map[string]string{}
+	if s.byOldProcess == nil || len(s.byOldProcess) >= successorCacheMax {
+		s.byOldProcess = map[string]string{}
 	}
-	s.of[gone] = now
+	s.byOldProcess[gone] = now
 }
 
 // refuseCopiedDir returns an error if a process runs on a copy of a data directory, that is,
@@ -46,7 +47,7 @@ func (m *Member) refuseCopiedDir(ctx context.Context, known *placement.Node, pro
 	if known == nil || known.Process == process || m.successors.has(known.Process, process) {
 		return nil
 	}
-	if !m.stillRuns(ctx, known) {
+	if !m.isProcessRunning(ctx, known) {
 		m.successors.set(known.Process, process)
 		return nil
 	}
@@ -55,9 +56,9 @@ func (m *Member) refuseCopiedDir(ctx context.Context, known *placement.Node, pro
 		known.ID, known.Addresses.Node)}
 }
 
-// stillRuns reports whether the process that the state lists for the node answers at its
+// isProcessRunning reports whether the process that the state lists for the node answers at its
 // announced address.
-func (m *Member) stillRuns(ctx context.Context, known *placement.Node) bool {
+func (m *Member) isProcessRunning(ctx context.Context, known *placement.Node) bool {
 	ctx, cancel := context.WithTimeout(ctx, oldAddressTimeout)
 	defer cancel()
 	conn, err := m.cfg.Port.DialTarget(ctx, transport.KindRPC, transport.Target{Instance: known.Instance, Address: known.Addresses.Node})

@@ -16,36 +16,36 @@ import (
 type timeLimitedDir struct {
 	*datadir.Dir
 	heartbeat func() time.Duration
-	failed    error // set when a write has exceeded the limit
+	fatalErr  error // set when a write has exceeded the limit
 }
 
 // SetPledge implements pledge.Store.
 func (d *timeLimitedDir) SetPledge(record json.RawMessage) error {
-	return d.withLimit(func() error { return d.Dir.SetPledge(record) })
+	return d.withTimeLimit(func() error { return d.Dir.SetPledge(record) })
 }
 
 // ClearPledge implements pledge.Store.
-func (d *timeLimitedDir) ClearPledge() error { return d.withLimit(d.Dir.ClearPledge) }
+func (d *timeLimitedDir) ClearPledge() error { return d.withTimeLimit(d.Dir.ClearPledge) }
 
 // SetWithdrawn implements pledge.Store.
 func (d *timeLimitedDir) SetWithdrawn(numbers []string) error {
-	return d.withLimit(func() error { return d.Dir.SetWithdrawn(numbers) })
+	return d.withTimeLimit(func() error { return d.Dir.SetWithdrawn(numbers) })
 }
 
 // SetClusterID makes the directory part of a cluster.
 func (d *timeLimitedDir) SetClusterID(id string) error {
-	return d.withLimit(func() error { return d.Dir.SetClusterID(id) })
+	return d.withTimeLimit(func() error { return d.Dir.SetClusterID(id) })
 }
 
-// withLimit calls write and waits up to the write limit.
-func (d *timeLimitedDir) withLimit(write func() error) error {
+// withTimeLimit calls write and waits up to the write limit.
+func (d *timeLimitedDir) withTimeLimit(write func() error) error {
 	limit := logstore.WriteLimit(d.heartbeat())
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
 	err := d.Volume().Do(ctx, write)
 	if ctx.Err() != nil {
 		err = fmt.Errorf("data directory %s: no answer from the disk for %v; stopping: check the disk, then restart the node", d.Path(), limit)
-		d.failed = err
+		d.fatalErr = err
 	}
 	return err
 }

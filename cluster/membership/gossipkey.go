@@ -38,8 +38,8 @@ func (m *Member) keyMismatch(peer transport.Identity, proof *rpc.KeyProof) place
 	return rpc.CodeKeyDiffers
 }
 
-// refuseKey logs and returns the refusal of a peer's gossip key.
-func (m *Member) refuseKey(peer transport.Identity, code placement.Code) error {
+// refuseGossipKey logs and returns the refusal of a peer's gossip key.
+func (m *Member) refuseGossipKey(peer transport.Identity, code placement.Code) error {
 	if m.cfg.LogNow("gossip key of " + peer.Node) {
 		m.log.Warn("refused a new node because of its gossip key", "peer", peer.Node, "code", string(code))
 	}
@@ -51,13 +51,13 @@ func (m *Member) refuseKey(peer transport.Identity, code placement.Code) error {
 	return &rpc.RefusedError{Code: code, Detail: detail + ": give all nodes the same --gossip-key-file"}
 }
 
-// checkKey refuses a node that the state does not list, unless it has the gossip key. A member may restart
+// checkGossipKey refuses a node that the state does not list, unless it has the gossip key. A member may restart
 // with any key, so that a cluster can turn on gossip encryption.
 //
 // An older build proves its key only by gossiping, and gossips only once it knows the cluster id. So for
-// its first request, checkKey returns mustProveKey. The node then gets the cluster id but no incarnation,
-// starts to gossip, and asks again.
-func (m *Member) checkKey(
+// its first request, checkGossipKey returns mustProveKey. The node then gets the cluster id but no
+// incarnation, starts to gossip, and asks again.
+func (m *Member) checkGossipKey(
 	ctx context.Context, peer transport.Identity, req rpc.JoinRequest,
 ) (mustProveKey bool, err error) {
 	view := m.cfg.Consensus.View()
@@ -66,7 +66,7 @@ func (m *Member) checkKey(
 		return false, nil
 	}
 	if code := m.keyMismatch(peer, req.Key); code != "" {
-		return false, m.refuseKey(peer, code)
+		return false, m.refuseGossipKey(peer, code)
 	}
 	switch {
 	case req.Key != nil, m.cfg.GossipKeys == nil:
@@ -78,7 +78,7 @@ func (m *Member) checkKey(
 	case m.awaitGossip(ctx, req.Announce):
 		return false, nil
 	}
-	return false, m.refuseKey(peer, rpc.CodeKeyUnproven)
+	return false, m.refuseGossipKey(peer, rpc.CodeKeyUnproven)
 }
 
 // awaitGossip waits up to keyProofTimeout until gossip lists the node as alive, and reports whether it does.

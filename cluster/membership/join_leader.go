@@ -29,7 +29,7 @@ func (m *Member) AnswerJoin(ctx context.Context, peer transport.Identity, req rp
 	}
 	// Followers check the gossip key of a new node too, because a leader with an older build does not.
 	if code := m.keyMismatch(peer, req.Key); code != "" && peer.ClusterID == "" {
-		return rpc.JoinAnswer{}, m.refuseKey(peer, code)
+		return rpc.JoinAnswer{}, m.refuseGossipKey(peer, code)
 	}
 	return m.admitProcess(ctx, peer, req)
 }
@@ -56,7 +56,7 @@ func (m *Member) admitProcess(
 	if err := m.refuseRemoved(ctx, term, req); err != nil {
 		return rpc.JoinAnswer{}, err
 	}
-	mustProveKey, err := m.checkKey(ctx, peer, req)
+	mustProveKey, err := m.checkGossipKey(ctx, peer, req)
 	if err != nil {
 		return rpc.JoinAnswer{}, err
 	}
@@ -78,7 +78,8 @@ func (m *Member) admitProcess(
 		return rpc.JoinAnswer{}, err
 	}
 	defer term.Unlock()
-	// The state machine checks the level too, but only after the raft configuration has changed.
+	// Check the feature level now. The state machine checks it too, but only after the raft configuration has
+	// changed.
 	if level := state.View().FeatureLevel; a.FeatureLevel < level {
 		if req.ReadsLevel {
 			return rpc.JoinAnswer{LevelNeeded: level}, nil
@@ -88,8 +89,8 @@ func (m *Member) admitProcess(
 	if a.Addresses.Node == "" {
 		return rpc.JoinAnswer{}, &rpc.RefusedError{Code: placement.Invalid, Detail: fmt.Sprintf("node %s has announced no node address", a.Node)}
 	}
-	// The state machine checks this too, but only after the older server has been
-	// removed.
+	// Check now that the node may take this id. The state machine checks that too, but only after the older
+	// server has been removed.
 	if verdict := state.View().MayTakeName(a.Node, a.Instance); !verdict.OK() {
 		return rpc.JoinAnswer{}, &rpc.RefusedError{Code: verdict.Code, Detail: verdict.Detail}
 	}
@@ -100,7 +101,7 @@ func (m *Member) admitProcess(
 		return rpc.JoinAnswer{}, err
 	}
 	// An older build now gets the cluster id, but no incarnation, so that it can prove its gossip key.
-	if mustProveKey { // only now: with the id, the node would accept raft streams meant for a stale server
+	if mustProveKey { // stale servers had to go first: a node with the cluster id would accept their raft streams
 		return joinAnswer(state.View(), 0), nil
 	}
 	decided := m.cfg.Supersede(a.Node)
@@ -249,7 +250,7 @@ func (m *Member) Leave(ctx context.Context) error {
 			if isRefusal {
 				return refused
 			}
-			m.left.Store(true)
+			m.hasLeft.Store(true)
 			return nil
 		}
 		if !wait.Sleep(ctx, wait.Backoff(1)) {
@@ -259,7 +260,7 @@ func (m *Member) Leave(ctx context.Context) error {
 }
 
 func (m *Member) tryLeave(ctx context.Context) error {
-	if m.bootstrap.Load() == nil {
+	if m.bootstrapper.Load() == nil {
 		return consensus.ErrStopped
 	}
 	if term := m.cfg.Consensus.Term(); term != nil {

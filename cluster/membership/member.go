@@ -19,8 +19,8 @@ import (
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
-// FormingFor is how long after a node has started or joined its failures to reach others
-// are expected and not logged as warnings.
+// FormingFor is the grace period after a node starts or joins. During it, failures to reach other nodes are
+// expected, and are not logged as warnings.
 const FormingFor = 10 * time.Second
 
 // Config is what a Member needs from its node. All fields are required unless their
@@ -65,45 +65,45 @@ type Config struct {
 
 // Member manages this node's membership in its cluster.
 type Member struct {
-	cfg     Config
-	log     hclog.Logger
-	process string // random id of this process
+	cfg       Config
+	log       hclog.Logger
+	processID string // random id of this process
 
-	id           atomic.Pointer[ids]
-	pledged      atomic.Pointer[pledge.Proposal] // nil = none
-	bootstrap    atomic.Pointer[bootstrapper]    // nil before Open
-	joined       chan struct{}                   // closed when the cluster id is on disk
-	joinedAt     atomic.Int64                    // by Config.Elapsed; 0 = before this process started
-	registration registrationState
-	size         atomic.Pointer[size] // nil before Resize
-	resized      chan struct{}        // size 1
-	hasLobby     atomic.Bool          // gossip has a separate memberlist for new nodes
-	left         atomic.Bool          // Leave has succeeded
-	listedIn     atomic.Value         // string: see rpc.JoinRequest.ListedIn
-	successors   successors
-	progress     joinProgress
-	expelled     chan error // size 1
+	ids             atomic.Pointer[storedIDs]
+	pledgedProposal atomic.Pointer[pledge.Proposal] // nil = none
+	bootstrapper    atomic.Pointer[bootstrapper]    // nil before Open
+	joined          chan struct{}                   // closed when the cluster id is on disk
+	joinedAt        atomic.Int64                    // on the clock Config.Elapsed; 0 = joined before this process started
+	registration    registrationState
+	latestSize      atomic.Pointer[nodeSize] // nil before Resize
+	resized         chan struct{}            // size 1
+	hasLobby        atomic.Bool              // gossip has a separate memberlist for new nodes
+	hasLeft         atomic.Bool              // Leave has succeeded
+	listedInLineage atomic.Value             // a string; see listedLineage
+	successors      successorCache
+	joinProgress    joinProgress
+	expelled        chan error // size 1
 }
 
-// ids are the identities stored in the data directory.
-type ids struct {
+// storedIDs are the identities stored in the data directory.
+type storedIDs struct {
 	instance, clusterID string
 	dir                 string
 	former              []string // cluster ids from before recoveries, oldest first
 }
 
-func idsOf(dir *datadir.Dir) *ids {
-	return &ids{instance: dir.Instance(), clusterID: dir.Cluster().ID, dir: dir.Path(), former: dir.Cluster().Former}
+func idsOf(dir *datadir.Dir) *storedIDs {
+	return &storedIDs{instance: dir.Instance(), clusterID: dir.Cluster().ID, dir: dir.Path(), former: dir.Cluster().Former}
 }
 
 // New returns a member without a data directory. It starts nothing.
 func New(cfg Config) *Member {
 	m := &Member{
-		cfg: cfg, log: cfg.Logger, process: rand.Text(),
+		cfg: cfg, log: cfg.Logger, processID: rand.Text(),
 		joined: make(chan struct{}), expelled: make(chan error, 1), resized: make(chan struct{}, 1),
 	}
-	m.id.Store(&ids{})
-	m.progress.setWaiting("starting")
+	m.ids.Store(&storedIDs{})
+	m.joinProgress.setWaiting("starting")
 	return m
 }
 
@@ -130,7 +130,7 @@ func (m *Member) Bind(dir *datadir.Dir) error {
 	if dir.Fresh() && !pledged && m.bootstrapExpect(dir) == 0 && len(m.cfg.Seeds) == 0 {
 		return fmt.Errorf("data directory %s is new: set bootstrap-expect to create a cluster, or join to enter an existing one", dir.Path())
 	}
-	m.id.Store(idsOf(dir))
+	m.ids.Store(idsOf(dir))
 	if !dir.Fresh() {
 		close(m.joined)
 	}
@@ -151,16 +151,16 @@ func (m *Member) bootstrapExpect(dir *datadir.Dir) int {
 func (m *Member) Joined() <-chan struct{} { return m.joined }
 
 // Instance returns the id of the data directory, or "" before Bind.
-func (m *Member) Instance() string { return m.id.Load().instance }
+func (m *Member) Instance() string { return m.ids.Load().instance }
 
 // ClusterID returns the id of the node's cluster, or "" until the node is a member.
-func (m *Member) ClusterID() string { return m.id.Load().clusterID }
+func (m *Member) ClusterID() string { return m.ids.Load().clusterID }
 
 // ClusterIDs returns the id of the node's cluster, followed by the ids that the cluster
 // had before it was recovered, newest first. It returns none before the node has joined a
 // cluster.
 func (m *Member) ClusterIDs() []string {
-	own := m.id.Load()
+	own := m.ids.Load()
 	return datadir.Cluster{ID: own.clusterID, Former: own.former}.IDs()
 }
 

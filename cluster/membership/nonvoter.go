@@ -14,8 +14,8 @@ import (
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
-// warnVoteEvery is how often WarnOfVote checks. A standby takes over a vote sooner, so a normal hand-over
-// causes no warning.
+// warnVoteEvery is how often WarnOfVote checks whether a non-voter still has a vote. A normal hand-over of
+// the vote takes less time, and so causes no warning.
 const warnVoteEvery = 30 * time.Second
 
 // errLevelTooLow is not an [rpc.RefusedError], because it may be temporary: a new cluster reaches its
@@ -54,9 +54,9 @@ func (m *Member) AnswerJoinNonVoter(ctx context.Context, peer transport.Identity
 	return m.AnswerJoin(ctx, peer, req)
 }
 
-// AnswerHeartbeat is [consensus.Runtime.AnswerHeartbeat], except that a non-voter refuses it. A leader
-// sets the heartbeat of a standby before the promotion, so the refusal stops a leader that does not know
-// yet that the node must not vote.
+// AnswerHeartbeat is like [consensus.Runtime.AnswerHeartbeat], but a standby started with --voter=false
+// refuses the call. The leader makes this call before it promotes a standby. So the refusal prevents the
+// promotion, even if the leader does not know of the setting yet.
 func (m *Member) AnswerHeartbeat(ctx context.Context, peer transport.Identity, req rpc.HeartbeatRequest) (rpc.HeartbeatAnswer, error) {
 	if m.cfg.Announce.NonVoter && !m.isVoter() {
 		return rpc.HeartbeatAnswer{}, fmt.Errorf("node %s was started with --voter=false", m.cfg.Announce.Node)

@@ -25,13 +25,13 @@ import (
 // Offline is the data directory of a stopped node. Operators use it to recover a cluster
 // after a majority of its voters is permanently lost.
 type Offline struct {
-	dir     *datadir.Dir
-	store   *logstore.Store
-	snaps   raft.SnapshotStore
-	machine *fsm.Machine
-	index   uint64
-	term    uint64
-	config  raft.Configuration
+	dir       *datadir.Dir
+	store     *logstore.Store
+	snapshots raft.SnapshotStore
+	machine   *fsm.Machine
+	lastIndex uint64
+	lastTerm  uint64
+	config    raft.Configuration
 }
 
 // Timeouts of offline operations.
@@ -58,7 +58,7 @@ func OpenOffline(path string) (*Offline, error) {
 // StoredState returns the state that [OpenOffline] reads, for a directory that is open already. The node
 // must not be running.
 func StoredState(dir *datadir.Dir) (*fsm.View, error) {
-	if _, err := os.Stat(filepath.Join(dir.Path(), "raft")); err != nil { // open would create it
+	if _, err := os.Stat(filepath.Join(dir.Path(), "raft")); err != nil { // check first, because o.open would create it
 		return nil, err
 	}
 	o := &Offline{dir: dir, machine: fsm.New()}
@@ -83,10 +83,10 @@ func (o *Offline) open() error {
 	if o.store, err = logstore.Open(logstore.Config{Path: filepath.Join(dir, "log.db"), MustExist: true, WriteLimit: writeTimeout}); err != nil {
 		return err
 	}
-	if o.snaps, err = logstore.OpenSnapshots(dir, nil, hclog.NewNullLogger()); err != nil {
+	if o.snapshots, err = logstore.OpenSnapshots(dir, nil, hclog.NewNullLogger()); err != nil {
 		return err
 	}
-	if _, err := logstore.CheckContinuous(o.store, o.snaps, dir); err != nil {
+	if _, err := logstore.CheckContinuous(o.store, o.snapshots, dir); err != nil {
 		return err
 	}
 	if err := o.readSnapshot(); err != nil {
@@ -97,11 +97,11 @@ func (o *Offline) open() error {
 
 // readSnapshot loads the newest snapshot, if there is one.
 func (o *Offline) readSnapshot() error {
-	list, err := o.snaps.List()
+	list, err := o.snapshots.List()
 	if err != nil || len(list) == 0 {
 		return err
 	}
-	meta, from, err := o.snaps.Open(list[0].ID)
+	meta, from, err := o.snapshots.Open(list[0].ID)
 	if err != nil {
 		return fmt.Errorf("open snapshot %s: %w", list[0].ID, err)
 	}
@@ -109,7 +109,7 @@ func (o *Offline) readSnapshot() error {
 	if err := o.machine.Restore(from); err != nil {
 		return fmt.Errorf("snapshot %s: %w", meta.ID, err)
 	}
-	o.index, o.term, o.config = meta.Index, meta.Term, meta.Configuration
+	o.lastIndex, o.lastTerm, o.config = meta.Index, meta.Term, meta.Configuration
 	return nil
 }
 
@@ -119,7 +119,7 @@ func (o *Offline) readLog() error {
 	if err != nil {
 		return err
 	}
-	for index := o.index + 1; index <= last; index++ {
+	for index := o.lastIndex + 1; index <= last; index++ {
 		var entry raft.Log
 		if err := o.store.GetLog(index, &entry); err != nil {
 			return fmt.Errorf("log entry %d: %w", index, err)
@@ -133,7 +133,7 @@ func (o *Offline) readLog() error {
 			o.config = raft.DecodeConfiguration(entry.Data)
 		default: // raft's internal entries
 		}
-		o.index, o.term = entry.Index, entry.Term
+		o.lastIndex, o.lastTerm = entry.Index, entry.Term
 	}
 	if o.machine.View().ClusterID == "" {
 		return fmt.Errorf("data directory %s has no cluster state", o.dir.Path())
@@ -165,7 +165,7 @@ type Summary struct {
 func (o *Offline) Summary() Summary {
 	f := Summary{
 		Node: o.dir.NodeID(), Instance: o.dir.Instance(), ClusterID: o.dir.Cluster().ID,
-		Term: o.term, Index: o.index, View: o.machine.View(),
+		Term: o.lastTerm, Index: o.lastIndex, View: o.machine.View(),
 	}
 	nodes := consensus.NodesByInstance(f.View)
 	for _, s := range o.config.Servers {
@@ -233,20 +233,20 @@ func (o *Offline) Recover() (string, error) {
 	if err := o.dir.ReplaceClusterID(view.ClusterID); err != nil {
 		return "", err
 	}
-	if voters := view.Heartbeat.Timeout; voters > 0 { // a standby has a longer one
+	if voters := view.Heartbeat.Timeout; voters > 0 { // store the voters' timeout: a standby uses a longer one
 		if err := o.dir.SetHeartbeat(voters); err != nil {
 			return "", err
 		}
 	}
 	alone := raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: self.ID, Address: self.Address}}}
-	return view.ClusterID, o.replace(renewed.Bytes(), alone)
+	return view.ClusterID, o.replaceWithSnapshot(renewed.Bytes(), alone)
 }
 
-// replace replaces the log and all snapshots with one new snapshot, as
+// replaceWithSnapshot replaces the log and all snapshots with one new snapshot, as
 // raft.RecoverCluster does.
-func (o *Offline) replace(state []byte, config raft.Configuration) error {
+func (o *Offline) replaceWithSnapshot(state []byte, config raft.Configuration) error {
 	_, names := raft.NewInmemTransport("")
-	sink, err := o.snaps.Create(raft.SnapshotVersionMax, o.index, o.term, config, 1, names)
+	sink, err := o.snapshots.Create(raft.SnapshotVersionMax, o.lastIndex, o.lastTerm, config, 1, names)
 	if err != nil {
 		return fmt.Errorf("write the new state: %w", err)
 	}

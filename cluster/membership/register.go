@@ -15,7 +15,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
-// Times and limits of registration.
+// Intervals, timeouts and limits of registration.
 const (
 	viewCheckInterval = 100 * time.Millisecond // minimum between two checks of a changing view
 	joinTimeout       = 5 * time.Second        // for one call
@@ -57,8 +57,8 @@ func (m *Member) Enrolled() <-chan struct{} { return m.registration.changed.Next
 
 // joinRequest returns the join request of this process.
 func (m *Member) joinRequest() rpc.JoinRequest {
-	a := m.description()
-	a.Instance, a.Process, a.Ended = m.Instance(), m.process, m.cfg.Ended()
+	a := m.announcement()
+	a.Instance, a.Process, a.Ended = m.Instance(), m.processID, m.cfg.Ended()
 	a.SetAddresses(m.addresses())
 	req := rpc.JoinRequest{Announce: a, ListedIn: m.listedLineage(), Key: m.keyProof(), ReadsLevel: true}
 	if a.NeedsQuotaLevel() {
@@ -75,7 +75,7 @@ func (m *Member) isRegistered(view *fsm.View) bool {
 	if own.incarnation == 0 {
 		return false
 	}
-	if view.Index < own.index || m.left.Load() {
+	if view.Index < own.index || m.hasLeft.Load() {
 		return true
 	}
 	self := view.Node(m.cfg.Announce.Node)
@@ -93,8 +93,8 @@ func (m *Member) Enrol(ctx context.Context) error {
 	case <-ctx.Done():
 		return nil
 	}
-	var attempts attempts
-	failures := 0                                // under the present leader
+	var attempts joinAttempts
+	failures := 0                                // failures since the leader last changed
 	prefixed := m.cfg.Announce.HasPrefixedKeys() // cleared once the message below is logged
 	for {
 		view, leaders := m.cfg.Consensus.View(), m.cfg.Consensus.LeaderChanged()
@@ -144,10 +144,10 @@ func (m *Member) Enrol(ctx context.Context) error {
 // must then ask whether it is still a member.
 func (m *Member) awaitChange(ctx context.Context, view *fsm.View) bool {
 	var check <-chan time.Time
-	if self := view.Node(m.cfg.Announce.Node); self != nil && self.Process == m.process {
-		m.listedIn.Store(view.Lineage)
+	if self := view.Node(m.cfg.Announce.Node); self != nil && self.Process == m.processID {
+		m.listedInLineage.Store(view.Lineage)
 		if self.Eligibility == placement.Drained {
-			check = time.After(askRemovedEvery)
+			check = time.After(removalCheckEvery)
 		}
 	}
 	select {
@@ -163,29 +163,29 @@ func (m *Member) awaitChange(ctx context.Context, view *fsm.View) bool {
 	}
 }
 
-// attempts counts consecutive failures to join.
-type attempts struct {
-	failures int
-	since    time.Time // time of the first failure
+// joinAttempts counts consecutive failures to join.
+type joinAttempts struct {
+	failures       int
+	firstFailureAt time.Time // time of the first failure
 }
 
-func (a *attempts) recordFailure() {
+func (a *joinAttempts) recordFailure() {
 	if a.failures++; a.failures == 1 {
-		a.since = time.Now()
+		a.firstFailureAt = time.Now()
 	}
 }
 
 // logNotJoined logs a failure to join. A cluster that is forming or electing a leader
 // admits nobody for a moment, so this becomes a warning only if it lasts. A refusal is a
 // warning at once. Repeated warnings are throttled.
-func (m *Member) logNotJoined(a attempts, err error) {
+func (m *Member) logNotJoined(a joinAttempts, err error) {
 	about := "enrolment"
 	if refused, ok := errors.AsType[*rpc.RefusedError](err); ok {
 		about = err.Error()
 		if refused.Code == placement.Unsupported || refused.Code == rpc.CodeCopied { // permanent for this build or directory
-			m.expel(m.explainLimit(err, refused))
+			m.expel(m.explainLevelLimit(err, refused))
 		}
-	} else if time.Since(a.since) < FormingFor {
+	} else if time.Since(a.firstFailureAt) < FormingFor {
 		m.log.Debug("not admitted yet", "attempts", a.failures, "error", err)
 		return
 	}
@@ -203,8 +203,8 @@ func (m *Member) askToJoin(ctx context.Context) (rpc.JoinAnswer, error) {
 		return m.checkLevel(answer, err)
 	}
 	err := m.cfg.Consensus.NotLeader()
-	for _, addr := range m.othersToAsk(ctx) {
-		if m.isSilent(ctx, addr) {
+	for _, addr := range m.pickJoinAddresses(ctx) {
+		if m.dialTimesOut(ctx, addr) {
 			continue // waiting for this address would leave no time for the others
 		}
 		var answer rpc.JoinAnswer
@@ -215,8 +215,8 @@ func (m *Member) askToJoin(ctx context.Context) (rpc.JoinAnswer, error) {
 	return rpc.JoinAnswer{}, err
 }
 
-// isSilent reports whether a connection to addr times out, as opposed to being refused.
-func (m *Member) isSilent(ctx context.Context, addr string) bool {
+// dialTimesOut reports whether a connection to addr times out, as opposed to being refused.
+func (m *Member) dialTimesOut(ctx context.Context, addr string) bool {
 	ctx, cancel := context.WithTimeout(ctx, oldAddressTimeout)
 	defer cancel()
 	conn, err := m.cfg.Port.Dial(ctx, transport.KindRPC, addr)
@@ -237,8 +237,8 @@ func (m *Member) joinVia(ctx context.Context, addr string) (rpc.JoinAnswer, erro
 	return m.checkLevel(answer, rpc.DecodeError(explainOlderBuild(method, err)))
 }
 
-// othersToAsk returns a few random addresses of other members.
-func (m *Member) othersToAsk(ctx context.Context) []string {
+// pickJoinAddresses returns a few random addresses of other members.
+func (m *Member) pickJoinAddresses(ctx context.Context) []string {
 	all := m.seedAddresses(ctx)
 	m.cfg.Consensus.View().Nodes.Ascend("", func(_ placement.NodeID, node *placement.Node) bool {
 		all = append(all, node.Addresses.Node)

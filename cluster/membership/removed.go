@@ -16,16 +16,16 @@ import (
 	"github.com/holdfast-cluster/holdfast/internal/text/shell"
 )
 
-// ErrRemoved is wrapped by the error that ends a node which an operator has removed while it ran, and
-// by that of every later start with its data directory.
+// ErrRemoved means that an operator has removed this node while it was running. The node stops with an
+// error that wraps ErrRemoved, and so does every later start with the same data directory.
 var ErrRemoved = errors.New("an operator has removed this node from the cluster")
 
 const (
-	// removedGrace is how long a removed node keeps running, so that it can still answer the request that removed it.
-	removedGrace = time.Second
-	// askRemovedEvery is how often a drained node without a leader asks whether it is still a member. The
+	// removedExitDelay is how long a removed node keeps running, so that it can still answer the request that removed it.
+	removedExitDelay = time.Second
+	// removalCheckEvery is how often a drained node without a leader asks whether it is still a member. The
 	// leader sends nothing to a removed node, so the node may have missed its removal.
-	askRemovedEvery = 10 * time.Second
+	removalCheckEvery = 10 * time.Second
 )
 
 func removedError(dir *datadir.Dir) error {
@@ -33,7 +33,8 @@ func removedError(dir *datadir.Dir) error {
 		"holdfast raft recover --rejoin --data-dir %s", ErrRemoved, shell.Word(dir.Path()))
 }
 
-// checkNotRemoved keeps a supervisor that restarts a removed node from adding it again.
+// checkNotRemoved returns an error if the node was removed from its cluster. Otherwise an automatic restart
+// would make the node join again.
 func checkNotRemoved(dir *datadir.Dir) error {
 	removed, err := dir.Removed()
 	if err == nil && removed {
@@ -44,7 +45,7 @@ func checkNotRemoved(dir *datadir.Dir) error {
 
 // listedLineage returns the lineage of the last view that has listed this process, or "".
 func (m *Member) listedLineage() string {
-	lineage, _ := m.listedIn.Load().(string)
+	lineage, _ := m.listedInLineage.Load().(string)
 	return lineage
 }
 
@@ -53,11 +54,11 @@ func (m *Member) endIfRemoved(ctx context.Context, err error) bool {
 	if refused, ok := errors.AsType[*rpc.RefusedError](err); !ok || refused.Code != rpc.CodeRemoved {
 		return false
 	}
-	dir := m.bootstrap.Load().dir.Dir
+	dir := m.bootstrapper.Load().dir.Dir
 	if err := dir.Volume().Do(ctx, dir.MarkRemoved); err != nil && ctx.Err() == nil {
 		m.log.Error("cannot record that this node was removed: it joins again if it is restarted", "error", err)
 	}
-	wait.Sleep(ctx, removedGrace)
+	wait.Sleep(ctx, removedExitDelay)
 	m.expel(removedError(dir))
 	return true
 }

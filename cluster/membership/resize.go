@@ -7,22 +7,22 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// size is the part of the announcement that may change while the process runs.
-type size struct {
+// nodeSize is the part of the announcement that may change while the process runs.
+type nodeSize struct {
 	capacityBytes int64
 	capabilities  placement.Capabilities
 }
 
 // Resize replaces the capacity and the capabilities of Config.Announce. Enrol announces them.
 func (m *Member) Resize(capacityBytes int64, capabilities placement.Capabilities) {
-	m.size.Store(&size{capacityBytes, levelcap.Mark(capabilities, m.cfg.FeatureLevelMax)})
+	m.latestSize.Store(&nodeSize{capacityBytes, levelcap.Mark(capabilities, m.cfg.FeatureLevelMax)})
 	chans.Signal(m.resized) // does not block if an earlier signal is still pending
 }
 
-// description returns Config.Announce with the values of the last Resize.
-func (m *Member) description() fsm.Announce {
+// announcement returns Config.Announce with the values of the last Resize.
+func (m *Member) announcement() fsm.Announce {
 	a := m.cfg.Announce
-	if s := m.size.Load(); s != nil {
+	if s := m.latestSize.Load(); s != nil {
 		a.CapacityBytes = s.capacityBytes
 		a.SetCapabilities(s.capabilities)
 	}
@@ -32,6 +32,6 @@ func (m *Member) description() fsm.Announce {
 // isSizeRecorded reports whether the replicated state has this node's current capacity and capabilities.
 // It is also true for a node that has left, because announcing a new size would make that node join again.
 func (m *Member) isSizeRecorded(self *placement.Node, level int) bool {
-	a := m.description()
+	a := m.announcement()
 	return self.State == placement.NodeLeft || a.AtLevel(level).SizeRecordedIn(self)
 }

@@ -28,7 +28,7 @@ type JoinStatus struct {
 	Seeds   []SeedStatus // sorted by seed and address
 }
 
-// SeedStatus is the last answer from one address of a seed. The texts have no period.
+// SeedStatus is the last answer from one address of a seed. Its texts do not end with a period.
 type SeedStatus struct {
 	Seed    string // as configured
 	Address string // a resolved address of Seed, or Seed itself if it does not resolve
@@ -40,22 +40,22 @@ type SeedStatus struct {
 
 // joinProgress is what a node has learned while it tries to enter a cluster.
 type joinProgress struct {
-	mu      sync.Mutex
-	waiting string
-	failure error                              // of the last attempt to join
-	results map[string]map[string]seeds.Result // by seed and address
+	mu          sync.Mutex
+	waitReason  string
+	lastJoinErr error                              // nil until an attempt to join fails
+	seedResults map[string]map[string]seeds.Result // by seed and address
 }
 
 func (p *joinProgress) setWaiting(text string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.waiting = text
+	p.waitReason = text
 }
 
 func (p *joinProgress) setFailure(err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.failure = err
+	p.lastJoinErr = err
 }
 
 // setAddresses forgets the results of addresses that a seed no longer has.
@@ -64,52 +64,53 @@ func (p *joinProgress) setAddresses(seed string, addresses []string) {
 	defer p.mu.Unlock()
 	kept := map[string]seeds.Result{}
 	for _, address := range addresses {
-		result, ok := p.results[seed][address]
+		result, ok := p.seedResults[seed][address]
 		if !ok {
 			result.Code = seeds.Pending
 		}
 		kept[address] = result
 	}
-	if p.results == nil {
-		p.results = map[string]map[string]seeds.Result{}
+	if p.seedResults == nil {
+		p.seedResults = map[string]map[string]seeds.Result{}
 	}
-	p.results[seed] = kept
+	p.seedResults[seed] = kept
 }
 
 func (p *joinProgress) setResult(seed, address string, result seeds.Result) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.results[seed][address] = result
+	p.seedResults[seed][address] = result
 }
 
-// isQueued reports whether a seed has named a leader at all its addresses, and no attempt to join has failed.
-func (p *joinProgress) isQueued(seed string) bool {
+// isQueuedAtLeader reports whether this node seems only to be waiting for the leader to admit it: every
+// address of the seed knows a leader, and no attempt to join has failed.
+func (p *joinProgress) isQueuedAtLeader(seed string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, result := range p.results[seed] {
+	for _, result := range p.seedResults[seed] {
 		if result.Code != seeds.Joining {
 			return false
 		}
 	}
-	return p.failure == nil
+	return p.lastJoinErr == nil
 }
 
 // lastAttempt explains the last attempt to join.
 func (p *joinProgress) lastAttempt() seeds.Result {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	result, refused := seeds.OfRefusal(p.failure)
+	result, refused := seeds.OfRefusal(p.lastJoinErr)
 	switch {
-	case p.failure == nil:
+	case p.lastJoinErr == nil:
 		return seeds.Result{Code: seeds.Joining}
 	case refused && result.Code == seeds.NotAdmitted:
 		return result
-	case refused && !result.Code.Transient(), errors.Is(p.failure, errLevelTooLow):
-		return seeds.Result{Code: seeds.NotAdmitted, Detail: p.failure.Error()}
-	case rpc.IsLeaderless(p.failure):
+	case refused && !result.Code.Transient(), errors.Is(p.lastJoinErr, errLevelTooLow):
+		return seeds.Result{Code: seeds.NotAdmitted, Detail: p.lastJoinErr.Error()}
+	case rpc.IsLeaderless(p.lastJoinErr):
 		return seeds.Result{Code: seeds.NoLeader}
 	}
-	return seeds.Result{Code: seeds.Joining, Detail: p.failure.Error()}
+	return seeds.Result{Code: seeds.Joining, Detail: p.lastJoinErr.Error()}
 }
 
 // JoinStatus returns why this node is not in a cluster yet, or nil if it is.
@@ -117,13 +118,13 @@ func (m *Member) JoinStatus() *JoinStatus {
 	if m.ClusterID() != "" || m.Instance() == "" {
 		return nil
 	}
-	p := &m.progress
+	p := &m.joinProgress
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	status := &JoinStatus{Waiting: p.waiting}
-	for _, seed := range slices.Sorted(maps.Keys(p.results)) {
-		for _, address := range slices.Sorted(maps.Keys(p.results[seed])) {
-			result := p.results[seed][address]
+	status := &JoinStatus{Waiting: p.waitReason}
+	for _, seed := range slices.Sorted(maps.Keys(p.seedResults)) {
+		for _, address := range slices.Sorted(maps.Keys(p.seedResults[seed])) {
+			result := p.seedResults[seed][address]
 			s := SeedStatus{Seed: seed, Address: address, Code: string(result.Code), Detail: result.Detail}
 			s.Answer, s.Advice = result.Code.Words()
 			status.Seeds = append(status.Seeds, s)
@@ -132,18 +133,19 @@ func (m *Member) JoinStatus() *JoinStatus {
 	return status
 }
 
-// watchSeeds records and logs what the seeds answer, until this node is a member or ctx ends. It makes
-// calls of its own, so that a seed, a name server or a leader that hangs delays no other report.
+// watchSeeds records and logs what the seeds answer, until this node is a member or ctx ends. It calls each
+// seed separately from the join itself, so that one hanging call does not delay the reports about other
+// seeds.
 func (m *Member) watchSeeds(ctx context.Context, status pledge.Request) {
 	for _, seed := range m.cfg.Seeds {
-		m.progress.setAddresses(seed, []string{seed})
+		m.joinProgress.setAddresses(seed, []string{seed})
 	}
 	var watchers sync.WaitGroup
 	for _, seed := range slices.Compact(slices.Sorted(slices.Values(m.cfg.Seeds))) {
 		watchers.Go(func() {
 			skipped := 0
 			for pause := checkSeedsAfter; wait.Sleep(ctx, pause) && m.ClusterID() == ""; pause = checkSeedsEvery {
-				if skipped < queuedChecksSkipped && m.progress.isQueued(seed) {
+				if skipped < queuedChecksSkipped && m.joinProgress.isQueuedAtLeader(seed) {
 					skipped++
 					continue
 				}
@@ -161,11 +163,11 @@ func (m *Member) checkSeed(ctx context.Context, seed string, status pledge.Reque
 	addresses, err := m.cfg.Network.Resolve(resolving, seed)
 	cancel()
 	if err != nil {
-		m.progress.setAddresses(seed, []string{seed})
+		m.joinProgress.setAddresses(seed, []string{seed})
 		m.reportSeed(ctx, seed, seed, seeds.Result{Code: seeds.Unresolved, Detail: err.Error()})
 		return
 	}
-	m.progress.setAddresses(seed, addresses)
+	m.joinProgress.setAddresses(seed, addresses)
 	var calls sync.WaitGroup
 	for _, address := range addresses {
 		calls.Go(func() { m.reportSeed(ctx, seed, address, m.askSeed(ctx, address, status)) })
@@ -190,7 +192,7 @@ func (m *Member) askSeed(ctx context.Context, address string, status pledge.Requ
 	case reply.Leaderless:
 		return seeds.Result{Code: seeds.NoLeader}
 	}
-	return m.progress.lastAttempt()
+	return m.joinProgress.lastAttempt()
 }
 
 // reportSeed records an answer. It logs each kind of answer from an address once a minute.
@@ -198,7 +200,7 @@ func (m *Member) reportSeed(ctx context.Context, seed, address string, result se
 	if ctx.Err() != nil || m.ClusterID() != "" {
 		return
 	}
-	m.progress.setResult(seed, address, result)
+	m.joinProgress.setResult(seed, address, result)
 	if !m.cfg.LogNow("seed " + address + " " + string(result.Code)) {
 		return
 	}

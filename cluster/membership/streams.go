@@ -28,7 +28,7 @@ const (
 func (m *Member) Identity() transport.Identity {
 	return transport.Identity{
 		ClusterName: m.cfg.Cluster, ClusterID: m.ClusterID(), Node: string(m.cfg.Announce.Node),
-		Instance: m.Instance(), Process: m.process,
+		Instance: m.Instance(), Process: m.processID,
 	}
 }
 
@@ -52,15 +52,15 @@ func (m *Member) Admit(kind transport.Kind, peer transport.Identity) *transport.
 		return nil
 	case own != "":
 		return &transport.Refused{Code: rpc.CodeNoMember, Detail: fmt.Sprintf("node %q is not a member of this cluster: it must join first", peer.Node)}
-	case kind == transport.KindRaft && m.pledgedTo(peer):
+	case kind == transport.KindRaft && m.isPledgedTo(peer):
 		return nil
 	}
 	return &transport.Refused{Code: codeNoCluster, Detail: fmt.Sprintf("node %q is not a member of a cluster yet", m.cfg.Announce.Node)}
 }
 
-// pledgedTo reports whether peer is part of the proposal that this node has pledged to.
-func (m *Member) pledgedTo(peer transport.Identity) bool {
-	p := m.pledged.Load()
+// isPledgedTo reports whether peer is part of the proposal that this node has pledged to.
+func (m *Member) isPledgedTo(peer transport.Identity) bool {
+	p := m.pledgedProposal.Load()
 	return p != nil && p.Allows(peer.ClusterID, peer.Node, peer.Instance)
 }
 
@@ -68,7 +68,7 @@ func (m *Member) pledgedTo(peer transport.Identity) bool {
 // members of the recovered cluster check this: a node that has yet to join may be about
 // to rejoin its old cluster.
 func (m *Member) Vet(peer transport.Identity) *transport.Refused {
-	own := m.id.Load()
+	own := m.ids.Load()
 	if own.clusterID == "" || own.clusterID == peer.ClusterID || !slices.Contains(own.former, peer.ClusterID) {
 		return nil
 	}
@@ -80,7 +80,7 @@ func (m *Member) Vet(peer transport.Identity) *transport.Refused {
 func (m *Member) RefusedBy(r *transport.Refused) {
 	if r.Code == codeRecovered {
 		m.expel(fmt.Errorf("%s; to rejoin and keep the content on this node, run: "+
-			"holdfast raft recover --rejoin --data-dir %s", r.Detail, shell.Word(m.id.Load().dir)))
+			"holdfast raft recover --rejoin --data-dir %s", r.Detail, shell.Word(m.ids.Load().dir)))
 	}
 }
 

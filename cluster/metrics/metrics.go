@@ -17,7 +17,7 @@ type Observer interface{ Observe(value float64) }
 // several nodes and the caller chooses how to export them. All fields must be set unless
 // their comment says otherwise; [New] returns a value that discards everything.
 type Metrics struct {
-	Leader       Gauge // 1 while this node is the leader, past its barrier
+	Leader       Gauge // 1 while this node leads and has applied all entries of earlier terms
 	Term         Gauge // raft term
 	AppliedIndex Gauge // raft index of the local view
 	Revision     Gauge // revision of the local view
@@ -28,13 +28,13 @@ type Metrics struct {
 	Vacant          Gauge    // chains that need an owner and have none
 	VacantSeconds   Observer // time that a chain was without an owner, as seen by the leader
 	HandoverSeconds Observer // time from the request for a hand-over to the next owner, as seen by the leader
-	LeasesRenewed   Counter  // by this node as the leader
-	LeasesExpired   Counter  // while this node is the leader
+	LeasesRenewed   Counter  // leases that this node has renewed as the leader
+	LeasesExpired   Counter  // leases that expired while this node was the leader
 
 	// These count what this node does for pools as the leader. They may be nil.
 	SessionsRenewed Counter
 	SessionsExpired Counter
-	ChainsRevoked   Counter // because a worker did not yield in time
+	ChainsRevoked   Counter // chains taken from a worker that did not yield in time
 	Brakes          Counter
 	WorkerHandOver  func(cause string) // a worker was asked to yield a chain
 
@@ -45,19 +45,19 @@ type Metrics struct {
 	StateDiffers      Gauge   // 1 while its state differs from that of the majority
 	ReplicasDiffering Gauge   // servers whose state is wrong, or may be
 
-	HistoryBytes Gauge // of this node, on disk
+	HistoryBytes Gauge // size of this node's history files
 	HistoryBegan Gauge // time of the oldest entry, in seconds since 1970; NaN = empty
-	HistoryGaps  Gauge // gaps that other nodes could fill
+	HistoryGaps  Gauge // gaps in this node's history that other nodes could fill
 
 	Load            Gauge // this node's run queue per core, smoothed; NaN = unknown, as for the next two
-	FreeBytes       Gauge // free on the content volume above the reserve
-	MemoryFreeBytes Gauge // available to programs
+	FreeBytes       Gauge // free bytes on the content volume, minus the reserve
+	MemoryFreeBytes Gauge // memory available to programs
 
 	Entries      Counter  // log entries proposed by this node
 	Operations   Counter  // operations in those entries
 	ApplySeconds Observer // time to apply an entry
 
-	Heartbeat         Gauge // raft's current heartbeat on this node, in seconds
+	Heartbeat         Gauge // raft's current heartbeat timeout on this node, in seconds
 	WorstWriteSeconds Gauge // longest synced write of the last minutes
 	WorstLagSeconds   Gauge // longest delay of a timer in the last minutes
 
@@ -65,8 +65,8 @@ type Metrics struct {
 	HandOvers            Counter  // times it transferred leadership itself
 	PassSeconds          Observer // duration of a scheduler pass
 	FirstDecisionSeconds Gauge    // from this node's election to the end of the first pass; NaN until then
-	// Decision counts a decision proposed by this node. The verdict is "accepted" or a
-	// code.
+	// Decision counts a decision proposed by this node. The second argument is "accepted", or the code with
+	// which the decision was refused.
 	Decision func(cause, verdict string)
 	// ScorerFaults counts the scorer's unusable answers while this node leads. It may be nil.
 	ScorerFaults func(kind string, count int)

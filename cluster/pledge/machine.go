@@ -9,22 +9,22 @@ import (
 	"time"
 )
 
-// Times of the protocol.
+// Intervals and timeouts of the protocol.
 const (
-	roundEvery     = 500 * time.Millisecond // between two rounds of requests
-	joinRoundMax   = 2 * time.Second        // the longest such interval for a node that only joins
-	answerValid    = 5 * time.Second        // how long the answer to a status request is used
-	withdrawAfter  = 10 * time.Second       // a proposal that still lacks pledges is withdrawn; plus jitter
-	withdrawJitter = 5 * time.Second        // upper limit of the jitter
-	pauseMax       = time.Minute            // between two proposals of one node
+	roundEvery         = 500 * time.Millisecond // between two rounds of requests
+	joinIntervalMax    = 2 * time.Second        // the longest such interval for a node that only joins
+	statusAnswerTTL    = 5 * time.Second        // how long the answer to a status request is used
+	withdrawAfter      = 10 * time.Second       // a proposal that still lacks pledges is withdrawn; plus jitter
+	withdrawJitter     = 5 * time.Second        // upper limit of the jitter
+	proposalBackoffMax = time.Minute            // between two proposals of one node
 )
 
-// withdrawnMax limits how many withdrawn numbers are kept. There is at most one
-// withdrawal in ten seconds, so nobody asks about older ones.
-const withdrawnMax = 1024
+// withdrawnKeptMax limits how many numbers of withdrawn proposals are kept. A node withdraws at most one
+// proposal in ten seconds, so nobody still asks about a number that is dropped.
+const withdrawnKeptMax = 1024
 
-// Store stores the pledge and the withdrawn numbers. A nil error means that the change is
-// durable. *datadir.Dir implements it.
+// Store stores a node's pledge, and the numbers of the proposals that it has withdrawn. A nil error means
+// that the change is durable. *datadir.Dir implements it.
 type Store interface {
 	Pledge() (record json.RawMessage, ok bool, err error)
 	SetPledge(record json.RawMessage) error
@@ -52,48 +52,48 @@ type View struct {
 	Seeds   []string // addresses of all seeds, including unresolved names
 }
 
-// record is the stored form of a pledge.
-type record struct {
+// storedPledge is the stored form of a pledge.
+type storedPledge struct {
 	Proposal Proposal `json:"proposal"`
-	Decided  bool     `json:"decided,omitempty"` // this node's own proposal, which it bootstraps
+	Decided  bool     `json:"decided,omitempty"` // all servers have pledged to this node's own proposal
 }
 
 type timedAnswer struct {
-	answer Answer
-	at     time.Time
+	answer     Answer
+	receivedAt time.Time
 }
 
 // Machine is one node's part in the agreement on the first configuration.
 type Machine struct {
-	cfg       Config
-	store     Store
-	pledge    *record  // nil = not pledged
-	withdrawn []string // numbers of the proposals that this instance withdrew, oldest first
-	clusterID string
-	storeErr  error // first error of the store, which ends the Machine
+	cfg              Config
+	store            Store
+	pledge           *storedPledge // nil = not pledged
+	withdrawnNumbers []string      // numbers of the proposals that this instance withdrew, oldest first
+	clusterID        string
+	storeErr         error // first error of the store, which ends the Machine
 
-	rounds    int       // rounds of requests sent so far
-	nextRound time.Time // when the next round is due
-	deadline  time.Time // when this node withdraws its proposal; zero = not set yet
-	pause     time.Time // no new proposal before this time
-	failures  int       // consecutive proposals that missed their deadline
-	pledges   map[string]bool
-	answers   map[string]timedAnswer // by node id
-	asked     map[string]bool        // by seed address; whether it answered
-	outbox    []Send
-	member    Answer // last answer of a member of the cluster
-	waiting   string
+	roundsSent       int       // rounds of requests sent so far
+	nextRoundAt      time.Time // when the next round is due
+	withdrawAt       time.Time // when this node withdraws its proposal; zero = not set yet
+	noProposalBefore time.Time // no new proposal before this time
+	failedProposals  int       // consecutive proposals that missed their deadline
+	pledgedNodes     map[string]bool
+	answers          map[string]timedAnswer // by node id
+	seedAnswered     map[string]bool        // by address; false = asked in vain, absent = not asked yet
+	outbox           []Send
+	memberAnswer     Answer // last answer of a member of the cluster
+	waiting          string
 }
 
 // New returns a Machine that continues from the stored state.
 func New(cfg Config, store Store) (*Machine, error) {
 	m := &Machine{
 		cfg: cfg, store: store, clusterID: cfg.ClusterID,
-		pledges: map[string]bool{}, answers: map[string]timedAnswer{}, asked: map[string]bool{},
+		pledgedNodes: map[string]bool{}, answers: map[string]timedAnswer{}, seedAnswered: map[string]bool{},
 		waiting: "starting",
 	}
 	var err error
-	if m.withdrawn, err = store.Withdrawn(); err != nil {
+	if m.withdrawnNumbers, err = store.Withdrawn(); err != nil {
 		return nil, fmt.Errorf("bootstrap: %w", err)
 	}
 	raw, ok, err := store.Pledge()
@@ -103,21 +103,21 @@ func New(cfg Config, store Store) (*Machine, error) {
 	if !ok {
 		return m, nil
 	}
-	m.pledge = &record{}
+	m.pledge = &storedPledge{}
 	if err := json.Unmarshal(raw, m.pledge); err != nil || !m.pledge.Proposal.isValid() {
 		return nil, errors.New("bootstrap: the file \"pledge\" is invalid: if this node was never part of a cluster, delete the file and start again")
 	}
 	switch {
-	case m.clusterID != "", m.isProposer() && slices.Contains(m.withdrawn, m.pledge.Proposal.Number):
-		err = m.release() // a crash interrupted the last step
-	case m.isProposer() && !m.pledge.Decided && !m.pledge.Proposal.has(cfg.Self):
+	case m.clusterID != "", m.isProposer() && slices.Contains(m.withdrawnNumbers, m.pledge.Proposal.Number):
+		err = m.releasePledge() // a crash came before the pledge was cleared
+	case m.isProposer() && !m.pledge.Decided && !m.pledge.Proposal.hasServer(cfg.Self):
 		err = m.withdraw() // this node's address has changed
 	}
 	return m, err
 }
 
-// Decided returns this node's proposal once it must bootstrap it. The caller must then
-// store the cluster id and call Joined.
+// Decided returns this node's proposal once all its servers have pledged. The caller must then bootstrap
+// raft, store the cluster id and call Joined.
 func (m *Machine) Decided() (Proposal, bool) {
 	if m.pledge == nil || !m.pledge.Decided {
 		return Proposal{}, false
@@ -133,9 +133,9 @@ func (m *Machine) Pledge() (Proposal, bool) {
 	return m.pledge.Proposal, true
 }
 
-// Member returns the last answer of a member of the cluster, if there is one. A node
-// without a pledge should ask that member to join.
-func (m *Machine) Member() (Answer, bool) { return m.member, m.member.ClusterID != "" }
+// Member returns the last answer of a member of the cluster, if there is one. A node without a pledge
+// should join through that member.
+func (m *Machine) Member() (Answer, bool) { return m.memberAnswer, m.memberAnswer.ClusterID != "" }
 
 // Waiting returns one line that describes what the node is waiting for.
 func (m *Machine) Waiting() string { return m.waiting }
@@ -154,7 +154,7 @@ func (m *Machine) Joined(clusterID string) error {
 	if m.pledge == nil {
 		return nil
 	}
-	return m.release()
+	return m.releasePledge()
 }
 
 // Tick returns the requests to send now. It must be called a few times a second.
@@ -162,66 +162,66 @@ func (m *Machine) Tick(now time.Time, view View) ([]Send, error) {
 	if m.storeErr != nil || m.clusterID != "" {
 		return nil, m.storeErr
 	}
-	if m.hasPendingProposal() && m.deadline.IsZero() {
-		m.deadline = now.Add(withdrawAfter + m.cfg.Jitter(withdrawJitter))
+	if m.hasPendingProposal() && m.withdrawAt.IsZero() {
+		m.withdrawAt = now.Add(withdrawAfter + m.cfg.Jitter(withdrawJitter))
 	}
 	_, exists := m.Member()
-	if m.hasPendingProposal() && (exists || !now.Before(m.deadline)) {
-		m.failures++
-		m.pause = now.Add(m.backoff())
+	if m.hasPendingProposal() && (exists || !now.Before(m.withdrawAt)) {
+		m.failedProposals++
+		m.noProposalBefore = now.Add(m.backoff())
 		if err := m.withdraw(); err != nil {
 			return nil, err
 		}
 	}
 	sends := m.outbox
 	m.outbox = nil
-	if now.Before(m.nextRound) {
+	if now.Before(m.nextRoundAt) {
 		return sends, nil
 	}
-	m.nextRound = now.Add(m.interval())
-	m.rounds++
+	m.nextRoundAt = now.Add(m.roundInterval())
+	m.roundsSent++
 	if m.pledge == nil {
 		if err := m.propose(now, view); err != nil {
 			return nil, err
 		}
 	}
-	return append(sends, m.requests(view)...), nil
+	return append(sends, m.roundRequests(view)...), nil
 }
 
-// interval returns the time until the next round. Many nodes may wait for one cluster, so
+// roundInterval returns the time until the next round. Many nodes may wait for one cluster, so
 // those that only join ask less and less often.
-func (m *Machine) interval() time.Duration {
+func (m *Machine) roundInterval() time.Duration {
 	if m.cfg.Expect > 0 {
 		return roundEvery
 	}
-	return min(roundEvery<<min(m.rounds/2, 10), joinRoundMax)
+	return min(roundEvery<<min(m.roundsSent/2, 10), joinIntervalMax)
 }
 
 // backoff returns the pause after a withdrawal: 1 s, doubled after each further one, plus
 // jitter.
 func (m *Machine) backoff() time.Duration {
-	pause := min(time.Second<<min(m.failures-1, 10), pauseMax)
+	pause := min(time.Second<<min(m.failedProposals-1, 10), proposalBackoffMax)
 	return pause + m.cfg.Jitter(pause)
 }
 
-// requests returns the requests of one round.
-func (m *Machine) requests(view View) []Send {
+// roundRequests returns the requests of one round.
+func (m *Machine) roundRequests(view View) []Send {
 	switch {
 	case m.pledge == nil:
-		return m.statusRound(view)
+		return m.statusRequests(view)
 	case m.pledge.Decided:
 		return nil
 	case m.isProposer():
-		return m.askRound()
+		return m.pledgeRequests()
 	}
 	p := m.pledge.Proposal
 	m.waiting = fmt.Sprintf("pledged to the proposal of %s; if that node's data directory is lost, stop this node and delete its file \"pledge\"", p.Proposer.NodeID)
-	query := m.request(KindQuery)
+	query := m.newRequest(KindQuery)
 	query.Number = p.Number
 	return []Send{{To: p.Proposer.Address, Instance: p.Proposer.Instance, Request: query}}
 }
 
-func (m *Machine) statusRound(view View) []Send {
+func (m *Machine) statusRequests(view View) []Send {
 	addresses := slices.Clone(view.Seeds)
 	for _, s := range view.Servers {
 		addresses = append(addresses, s.Address)
@@ -230,19 +230,19 @@ func (m *Machine) statusRound(view View) []Send {
 	var sends []Send
 	for _, address := range slices.Compact(addresses) {
 		if address != m.cfg.Self.Address {
-			sends = append(sends, Send{To: address, Request: m.request(KindStatus)})
+			sends = append(sends, Send{To: address, Request: m.newRequest(KindStatus)})
 		}
 	}
 	return sends
 }
 
-func (m *Machine) askRound() []Send {
+func (m *Machine) pledgeRequests() []Send {
 	p := m.pledge.Proposal
 	var sends []Send
 	var missing []string
 	for _, s := range p.Servers {
-		if s != m.cfg.Self && !m.pledges[s.NodeID] {
-			ask := m.request(KindAsk)
+		if s != m.cfg.Self && !m.pledgedNodes[s.NodeID] {
+			ask := m.newRequest(KindAsk)
 			ask.Proposal = &p
 			sends = append(sends, Send{To: s.Address, Instance: s.Instance, Request: ask})
 			missing = append(missing, s.NodeID)
@@ -252,7 +252,7 @@ func (m *Machine) askRound() []Send {
 	return sends
 }
 
-func (m *Machine) request(kind Kind) Request {
+func (m *Machine) newRequest(kind Kind) Request {
 	return Request{Kind: kind, From: m.cfg.Self, Cluster: m.cfg.Cluster, Expect: m.cfg.Expect}
 }
 
@@ -264,7 +264,7 @@ func (m *Machine) isProposer() bool {
 // hasPendingProposal reports whether this instance has an undecided proposal.
 func (m *Machine) hasPendingProposal() bool { return m.isProposer() && !m.pledge.Decided }
 
-func (m *Machine) save(r record) error {
+func (m *Machine) savePledge(r storedPledge) error {
 	raw, err := json.Marshal(r)
 	if err == nil {
 		err = m.store.SetPledge(raw)
@@ -276,13 +276,13 @@ func (m *Machine) save(r record) error {
 	return nil
 }
 
-func (m *Machine) release() error {
+func (m *Machine) releasePledge() error {
 	if err := m.store.ClearPledge(); err != nil {
 		return m.fail(err)
 	}
 	m.pledge = nil
-	m.pledges = map[string]bool{}
-	m.deadline = time.Time{}
+	m.pledgedNodes = map[string]bool{}
+	m.withdrawAt = time.Time{}
 	return nil
 }
 
@@ -290,22 +290,22 @@ func (m *Machine) release() error {
 // pledges to it, starting with its own.
 func (m *Machine) withdraw() error {
 	p := m.pledge.Proposal
-	numbers := append(slices.Clone(m.withdrawn), p.Number)
-	if len(numbers) > withdrawnMax {
-		numbers = numbers[len(numbers)-withdrawnMax:]
+	numbers := append(slices.Clone(m.withdrawnNumbers), p.Number)
+	if len(numbers) > withdrawnKeptMax {
+		numbers = numbers[len(numbers)-withdrawnKeptMax:]
 	}
 	if err := m.store.SetWithdrawn(numbers); err != nil {
 		return m.fail(err)
 	}
-	m.withdrawn = numbers
+	m.withdrawnNumbers = numbers
 	for _, s := range p.Servers {
 		if s.Instance != m.cfg.Self.Instance {
-			release := m.request(KindRelease)
+			release := m.newRequest(KindRelease)
 			release.Number = p.Number
 			m.outbox = append(m.outbox, Send{To: s.Address, Instance: s.Instance, Request: release})
 		}
 	}
-	return m.release()
+	return m.releasePledge()
 }
 
 // fail records an error of the store, which ends the Machine.

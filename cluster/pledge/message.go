@@ -35,7 +35,7 @@ func (p Proposal) Allows(clusterID, nodeID, instance string) bool {
 	})
 }
 
-func (p Proposal) has(s Server) bool { return slices.Contains(p.Servers, s) }
+func (p Proposal) hasServer(s Server) bool { return slices.Contains(p.Servers, s) }
 
 func (p Proposal) equal(q Proposal) bool {
 	same := slices.Equal(p.Servers, q.Servers)
@@ -48,7 +48,8 @@ func (p Proposal) isValid() bool {
 	sorted := slices.IsSortedFunc(p.Servers, byNode) &&
 		len(slices.CompactFunc(slices.Clone(p.Servers), func(a, b Server) bool { return a.NodeID == b.NodeID })) == p.Expect
 	possible := p.Heartbeat == 0 || p.Heartbeat == tuning.Step(p.Heartbeat)
-	return p.Number != "" && p.ClusterID != "" && len(p.Servers) == p.Expect && sorted && p.has(p.Proposer) && possible
+	return p.Number != "" && p.ClusterID != "" && len(p.Servers) == p.Expect && sorted &&
+		p.hasServer(p.Proposer) && possible
 }
 
 func byNode(a, b Server) int { return strings.Compare(a.NodeID, b.NodeID) }
@@ -59,9 +60,9 @@ type Kind string
 // The kinds of requests.
 const (
 	KindStatus  Kind = "status"  // get the node's identity and state
-	KindAsk     Kind = "ask"     // pledge to Proposal
-	KindRelease Kind = "release" // forget the pledge to Number, which is withdrawn
-	KindQuery   Kind = "query"   // get the state of the receiver's proposal Number
+	KindAsk     Kind = "ask"     // ask the receiver to pledge to Request.Proposal
+	KindRelease Kind = "release" // tell the receiver that proposal Request.Number is withdrawn
+	KindQuery   Kind = "query"   // ask the proposer for the state of proposal Request.Number
 )
 
 // Request is a request between nodes before there is a cluster. Decoders must ignore

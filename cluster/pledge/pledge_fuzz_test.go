@@ -52,7 +52,7 @@ func machineOn(t *testing.T, store Store, stage uint8) *Machine {
 	case 1:
 		_, err = m.Handle(Request{Kind: KindAsk, From: fuzzUpper, Cluster: "blue", Expect: 3, Proposal: new(fuzzProposal("3", fuzzUpper))})
 	case 2:
-		err = m.save(record{Proposal: fuzzProposal("2", fuzzSelf)})
+		err = m.savePledge(storedPledge{Proposal: fuzzProposal("2", fuzzSelf)})
 	case 3:
 		err = m.Joined("c-0")
 	}
@@ -100,7 +100,7 @@ func FuzzMessages(f *testing.F) {
 			if json.Unmarshal(text, &answer) != nil {
 				continue
 			}
-			for _, send := range append(sends, Send{To: "seed", Request: m.request(KindStatus)}) {
+			for _, send := range append(sends, Send{To: "seed", Request: m.newRequest(KindStatus)}) {
 				if err := m.Answered(now, send, answer); err != nil {
 					t.Fatalf("%s to %+v breaks the node: %v", text, send, err)
 				}
@@ -129,7 +129,7 @@ func handleOne(t *testing.T, m *Machine, store Store, text []byte) {
 	if answer.Outcome == Refused && before != after {
 		t.Errorf("%s was refused (%s) and changed\n%s to\n%s", text, answer.Text, before, after)
 	}
-	if p, ok := m.Pledge(); ok && (!p.has(fuzzSelf) || !p.isValid() || p.Cluster != "blue") {
+	if p, ok := m.Pledge(); ok && (!p.hasServer(fuzzSelf) || !p.isValid() || p.Cluster != "blue") {
 		t.Errorf("after %s the node has pledged to %+v", text, p)
 	}
 	if p, ok := m.Pledge(); ok && p.Heartbeat != 0 && p.Heartbeat != tuning.Step(p.Heartbeat) {
@@ -175,7 +175,7 @@ func sameAfterRestart(t *testing.T, m *Machine, store Store) {
 	if diff := cmp.Diff(m.pledge, again.pledge); diff != "" {
 		t.Errorf("after a restart the node has another pledge: %s", diff)
 	}
-	if diff := cmp.Diff(m.withdrawn, again.withdrawn); diff != "" {
+	if diff := cmp.Diff(m.withdrawnNumbers, again.withdrawnNumbers); diff != "" {
 		t.Error(diff)
 	}
 }

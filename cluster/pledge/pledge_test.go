@@ -73,7 +73,9 @@ func TestLowerIDWins(t *testing.T) {
 	w := started(4, 3)
 	w.sees(1, 2, 3)
 	w.peers[0].m, w.peers[3].m = nil, nil
-	w.peers[1].m.answers["n4"] = timedAnswer{answer: Answer{From: w.peers[3].self, Cluster: "blue", Expect: 3}, at: w.now}
+	w.peers[1].m.answers["n4"] = timedAnswer{
+		answer: Answer{From: w.peers[3].self, Cluster: "blue", Expect: 3}, receivedAt: w.now,
+	}
 	w.settle(2 * time.Second)
 	first, ok := w.peers[1].m.Pledge()
 	if !ok || first.Proposer.NodeID != "n2" {
@@ -342,7 +344,7 @@ func TestStoreFailureIsFinal(t *testing.T) {
 func TestDecidedIsFinal(t *testing.T) {
 	w := started(4, 3)
 	decided := Proposal{Number: "x", Cluster: "blue", ClusterID: "c", Expect: 3, Proposer: w.peers[1].self, Servers: w.all()[1:]}
-	raw, err := json.Marshal(record{Proposal: decided, Decided: true})
+	raw, err := json.Marshal(storedPledge{Proposal: decided, Decided: true})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -36,10 +36,10 @@ func (m *Machine) Handle(request Request) (Answer, error) {
 	if code != "" {
 		outcome = Refused
 	}
-	return m.answer(outcome, code, text), nil
+	return m.newAnswer(outcome, code, text), nil
 }
 
-func (m *Machine) answer(outcome Outcome, code, text string) Answer {
+func (m *Machine) newAnswer(outcome Outcome, code, text string) Answer {
 	a := Answer{
 		From: m.cfg.Self, Cluster: m.cfg.Cluster, ClusterID: m.clusterID, Expect: m.cfg.Expect,
 		Heartbeat: m.cfg.Heartbeat, Outcome: outcome, Code: code, Text: text,
@@ -61,7 +61,7 @@ func (m *Machine) handleAsk(from Server, p Proposal) (code, text string, err err
 		return CodeInvalid, "the proposal is invalid", nil
 	case p.Expect != m.cfg.Expect:
 		return CodeMixedExpect, fmt.Sprintf("node %s has --bootstrap-expect %d, not %d: use the same value on all servers", self.NodeID, m.cfg.Expect, p.Expect), nil
-	case !p.has(self):
+	case !p.hasServer(self):
 		return CodeInvalid, fmt.Sprintf("the proposal does not contain node %s with its current instance and address", self.NodeID), nil
 	}
 	if m.hasPendingProposal() && from.NodeID < self.NodeID {
@@ -70,7 +70,7 @@ func (m *Machine) handleAsk(from Server, p Proposal) (code, text string, err err
 		}
 	}
 	if m.pledge == nil {
-		return "", "", m.save(record{Proposal: p})
+		return "", "", m.savePledge(storedPledge{Proposal: p})
 	}
 	if !m.pledge.Proposal.equal(p) {
 		return CodePledged, fmt.Sprintf("node %s has pledged to the proposal of %s", self.NodeID, m.pledge.Proposal.Proposer.NodeID), nil
@@ -86,13 +86,13 @@ func (m *Machine) handleRelease(from Server, number string) (code, text string, 
 	if m.isProposer() || from.Instance != m.pledge.Proposal.Proposer.Instance {
 		return CodeNotProposer, "only the instance that made a proposal can withdraw it", nil
 	}
-	return "", "", m.release()
+	return "", "", m.releasePledge()
 }
 
 // handleQuery returns the state of a proposal of this instance.
 func (m *Machine) handleQuery(number string) Outcome {
 	switch {
-	case slices.Contains(m.withdrawn, number):
+	case slices.Contains(m.withdrawnNumbers, number):
 		return Withdrawn
 	case !m.isProposer() || m.pledge.Proposal.Number != number:
 		return Unknown

@@ -12,7 +12,7 @@ import (
 // propose makes a proposal if this node should be the proposer.
 func (m *Machine) propose(now time.Time, view View) error {
 	servers, waiting := m.candidates(now, view)
-	if waiting == "" && now.Before(m.pause) {
+	if waiting == "" && now.Before(m.noProposalBefore) {
 		waiting = "pausing after a withdrawn proposal"
 	}
 	m.waiting = waiting
@@ -29,11 +29,11 @@ func (m *Machine) propose(now time.Time, view View) error {
 	if p.Heartbeat > 0 {
 		p.Heartbeat = tuning.Step(p.Heartbeat)
 	}
-	if err := m.save(record{Proposal: p}); err != nil { // pledges to the own proposal
+	if err := m.savePledge(storedPledge{Proposal: p}); err != nil { // pledges to the own proposal
 		return err
 	}
-	m.deadline = now.Add(withdrawAfter + m.cfg.Jitter(withdrawJitter))
-	return m.decide()
+	m.withdrawAt = now.Add(withdrawAfter + m.cfg.Jitter(withdrawJitter))
+	return m.decideIfAllPledged()
 }
 
 // candidates returns the servers to propose, or what the node is waiting for.
@@ -52,7 +52,7 @@ func (m *Machine) candidates(now time.Time, view View) (servers []Server, waitin
 		return nil, waiting
 	}
 	if len(servers) < m.cfg.Expect {
-		return nil, fmt.Sprintf("waiting for %d servers, found %d: %s", m.cfg.Expect, len(servers), names(servers))
+		return nil, fmt.Sprintf("waiting for %d servers, found %d: %s", m.cfg.Expect, len(servers), joinNodeIDs(servers))
 	}
 	servers = servers[:m.cfg.Expect]
 	if servers[0] != m.cfg.Self {
@@ -78,7 +78,7 @@ func (m *Machine) candidates(now time.Time, view View) (servers []Server, waitin
 func (m *Machine) describePendingSeeds(seeds []string) string {
 	var left []string
 	for _, address := range seeds {
-		answered, asked := m.asked[address]
+		answered, asked := m.seedAnswered[address]
 		if address != m.cfg.Self.Address && (!asked || m.cfg.Expect == 1 && !answered) {
 			left = append(left, address)
 		}
@@ -124,13 +124,13 @@ func (m *Machine) eligibleServers(now time.Time, view View) (servers []Server, w
 // recentAnswer returns a server's last answer if it is recent.
 func (m *Machine) recentAnswer(now time.Time, s Server) (Answer, bool) {
 	h, ok := m.answers[s.NodeID]
-	return h.answer, ok && h.answer.From == s && now.Sub(h.at) <= answerValid
+	return h.answer, ok && h.answer.From == s && now.Sub(h.receivedAt) <= statusAnswerTTL
 }
 
 // Failed records that a request was not answered.
 func (m *Machine) Failed(send Send) {
-	if send.Request.Kind == KindStatus && !m.asked[send.To] {
-		m.asked[send.To] = false
+	if send.Request.Kind == KindStatus && !m.seedAnswered[send.To] {
+		m.seedAnswered[send.To] = false
 	}
 }
 
@@ -140,11 +140,11 @@ func (m *Machine) Answered(now time.Time, send Send, answer Answer) error {
 		return m.storeErr
 	}
 	if send.Request.Kind == KindStatus {
-		m.asked[send.To] = true
+		m.seedAnswered[send.To] = true
 	}
-	m.answers[answer.From.NodeID] = timedAnswer{answer: answer, at: now}
-	if answer.Cluster == m.cfg.Cluster && (answer.ClusterID != "" || answer.From.NodeID == m.member.From.NodeID) {
-		m.member = answer // this also forgets a node that is no longer a member
+	m.answers[answer.From.NodeID] = timedAnswer{answer: answer, receivedAt: now}
+	if answer.Cluster == m.cfg.Cluster && (answer.ClusterID != "" || answer.From.NodeID == m.memberAnswer.From.NodeID) {
+		m.memberAnswer = answer // this also forgets a node that is no longer a member
 	}
 	if m.pledge == nil || m.pledge.Decided {
 		return nil
@@ -152,38 +152,38 @@ func (m *Machine) Answered(now time.Time, send Send, answer Answer) error {
 	p := m.pledge.Proposal
 	switch {
 	case answer.Outcome == Pledged && send.Request.Proposal != nil && send.Request.Proposal.Number == p.Number:
-		if m.isProposer() && p.has(answer.From) {
-			m.pledges[answer.From.NodeID] = true
-			return m.decide()
+		if m.isProposer() && p.hasServer(answer.From) {
+			m.pledgedNodes[answer.From.NodeID] = true
+			return m.decideIfAllPledged()
 		}
 	case answer.Outcome == Withdrawn && send.Request.Number == p.Number:
 		if !m.isProposer() && answer.From.Instance == p.Proposer.Instance {
-			return m.release()
+			return m.releasePledge()
 		}
 	}
 	return nil
 }
 
-// decide records that this node's proposal is decided, once all servers have pledged.
-func (m *Machine) decide() error {
+// decideIfAllPledged records that this node's proposal is decided, once all servers have pledged.
+func (m *Machine) decideIfAllPledged() error {
 	p := m.pledge.Proposal
 	for _, s := range p.Servers {
-		if s != m.cfg.Self && !m.pledges[s.NodeID] {
+		if s != m.cfg.Self && !m.pledgedNodes[s.NodeID] {
 			return nil
 		}
 	}
-	if slices.Contains(m.withdrawn, p.Number) {
+	if slices.Contains(m.withdrawnNumbers, p.Number) {
 		return m.fail(fmt.Errorf("proposal %s was withdrawn and cannot bootstrap: stop this node and delete its file \"pledge\"", p.Number))
 	}
-	if err := m.save(record{Proposal: p, Decided: true}); err != nil {
+	if err := m.savePledge(storedPledge{Proposal: p, Decided: true}); err != nil {
 		return err
 	}
-	m.failures = 0
-	m.waiting = "bootstrapping " + names(p.Servers)
+	m.failedProposals = 0
+	m.waiting = "bootstrapping " + joinNodeIDs(p.Servers)
 	return nil
 }
 
-func names(servers []Server) string {
+func joinNodeIDs(servers []Server) string {
 	var ids []string
 	for _, s := range servers {
 		ids = append(ids, s.NodeID)

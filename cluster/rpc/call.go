@@ -39,7 +39,7 @@ func call[A, Q any](method, addr string, request Q, send func(body []byte) ([]by
 	if err != nil {
 		return answer, err
 	}
-	if limit := bytesMax(method); len(data) > limit {
+	if limit := bodyBytesMax(method); len(data) > limit {
 		return answer, fmt.Errorf("rpc %s: answer of %s: %d bytes, at most %d allowed", method, addr, len(data), limit)
 	}
 	if err := json.Unmarshal(data, &answer); err != nil {
@@ -50,14 +50,14 @@ func call[A, Q any](method, addr string, request Q, send func(body []byte) ([]by
 
 // Leadership provides the current leader.
 type Leadership interface {
-	IsLeader() bool   // whether this node leads, past the barrier of its term
+	IsLeader() bool   // whether this node leads, and has applied all entries of earlier terms
 	Leader() *Leader  // nil = unknown
 	Instance() string // of this node
 	NotLeader() error // a *NotLeaderError
 }
 
-// AskLeader sends a request to the leader. If the called node is no longer the leader, it
-// follows its hint once. If this node is the leader, it calls local instead.
+// AskLeader sends a request to the leader. If the called node names another leader, AskLeader retries once
+// there. If this node is the leader, the local function handles the request.
 func AskLeader[A, Q any](ctx context.Context, port *transport.Mux, leadership Leadership, method string, request Q, local func(context.Context, Q) (A, error)) (A, error) {
 	return askLeader(ctx, leadership, request, local, func(to transport.Target) (A, error) {
 		return CallTarget[A](ctx, port, to, method, request)
@@ -90,7 +90,7 @@ func askLeader[A, Q any](
 	to := transport.Target{Instance: leader.Instance, Address: leader.Address}
 	answer, err := remote(to)
 	if hint := LeaderHint(err); hint != "" && hint != to.Address {
-		if next, ok := hinted(leadership, hint); ok {
+		if next, ok := targetOfLeaderHint(leadership, hint); ok {
 			to = next
 			answer, err = remote(to)
 		}
@@ -103,9 +103,9 @@ type Directory interface {
 	InstanceAt(address string) string // "" = none, or several
 }
 
-// hinted returns the target for a leader of which a hint gives only the address. Without a
-// Directory, that is whichever node is there.
-func hinted(leadership Leadership, address string) (to transport.Target, ok bool) {
+// targetOfLeaderHint returns the call target for the address in a leader hint. If the Leadership is also a
+// [Directory], the target is the member known at that address. Otherwise it is any node that answers there.
+func targetOfLeaderHint(leadership Leadership, address string) (to transport.Target, ok bool) {
 	directory, ok := leadership.(Directory)
 	if !ok {
 		return transport.Anyone(address), true
@@ -148,7 +148,7 @@ type Server struct {
 // Serve implements [transport.RPCHandler].
 func (s *Server) Serve(ctx context.Context, peer transport.Identity, method string, body []byte) ([]byte, error) {
 	s.Calls.Add(1)
-	if limit := bytesMax(method); len(body) > limit {
+	if limit := bodyBytesMax(method); len(body) > limit {
 		return nil, &transport.RPCError{Code: transport.RPCCodeTooLarge, Detail: fmt.Sprintf("request of %d bytes: method %s allows at most %d", len(body), method, limit)}
 	}
 	if handle := s.Public[method]; handle != nil {

@@ -10,7 +10,7 @@ type CatchUp struct {
 	Entries       uint64 `json:"entries"`
 	Snapshots     int    `json:"snapshots,omitempty"`      // transfers begun since it fell behind
 	SnapshotBytes int64  `json:"snapshot_bytes,omitempty"` // 0 = no snapshot is on its way
-	SnapshotDone  int64  `json:"snapshot_done,omitempty"`  // bytes
+	SnapshotDone  int64  `json:"snapshot_done,omitempty"`  // bytes of the snapshot transferred so far
 	SendRate      int64  `json:"send_rate,omitempty"`      // bytes per second that it gets; 0 = unknown
 	WriteRate     int64  `json:"write_rate,omitempty"`     // bytes per second of new entries
 	LogDropped    bool   `json:"log_dropped,omitempty"`    // the leader has compacted entries that it needs

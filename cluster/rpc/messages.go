@@ -29,24 +29,24 @@ const (
 	MethodCheck     = "check-service" // makes the health check of another node's service
 	MethodLoad      = "load"          // the loads of chains on a node
 	MethodSync      = "sync"          // a batch of requests of workers
-	MethodSpecs     = "specs"         // what a node has recorded of its adapter's copies
+	MethodSpecs     = "specs"         // the chain specs that a node with an adapter has saved
 
 	// MethodJoinNonVoter is MethodJoin for a new node that must not vote. A build that would give it a
 	// vote does not know the method.
 	MethodJoinNonVoter = "join-non-voter"
 )
 
-// Limits for methods that need less than [transport.RPCBodyMax], because a decoded body
-// takes up to a hundred times as much memory. A node stores the proposal that it pledges
-// to, and must be able to read the file again.
+// Limits for methods that need less than [transport.RPCBodyMax], because a decoded body takes up to a
+// hundred times as much memory. The limit for pledges also keeps a stored proposal small enough to be read
+// back from disk.
 const (
 	PledgeBytesMax = 128 << 10
 	CallBytesMax   = fsm.BatchBytesMax
-	HistoryPartMax = 2 << 20 // of a HistoryAnswer
+	HistoryPartMax = 2 << 20 // bytes in HistoryAnswer.Part
 )
 
-// bytesMax returns the maximum size of a request or an answer of a method.
-func bytesMax(method string) int {
+// bodyBytesMax returns the maximum size of a request or an answer of a method.
+func bodyBytesMax(method string) int {
 	switch method {
 	case MethodPledge:
 		return PledgeBytesMax
@@ -82,8 +82,8 @@ type PledgeAnswer struct {
 // JoinRequest announces a process to the cluster at each start.
 type JoinRequest struct {
 	Announce fsm.Announce `json:"announce"`
-	// ListedIn is the lineage of the last state in which the process has seen itself, or "". If that state
-	// no longer lists the node, an operator has removed it.
+	// ListedIn is the lineage of the last view that listed this process, or "". If the leader's state has the
+	// same lineage but lacks the node, then an operator has removed the node.
 	ListedIn string `json:"listed_in,omitempty"`
 	// Whole is the complete announcement. It is set if [fsm.Announce.NeedsQuotaLevel], for example because a
 	// label's key has a prefix. Announce then omits what needs that feature level, because a leader with an
@@ -105,7 +105,8 @@ type JoinAnswer struct {
 	Incarnation placement.Incarnation `json:"incarnation"`
 	Index       uint64                `json:"index"`               // views from this index on include the incarnation
 	Heartbeat   time.Duration         `json:"heartbeat,omitempty"` // the timeout for the node to use; 0 = unknown
-	// LevelNeeded refuses a node whose feature level is lower. The other fields are empty then.
+	// LevelNeeded is set, to the cluster's feature level, if the node is refused because its own level is
+	// lower. The other fields are empty then.
 	LevelNeeded int `json:"level_needed,omitempty"`
 }
 
@@ -184,7 +185,7 @@ type EchoAnswer struct {
 	PeerTook   time.Duration                      `json:"peer_took,omitempty"`
 
 	PeerFailure string `json:"peer_failure,omitempty"` // why the peer has not answered
-	Leader      string `json:"leader,omitempty"`       // an instance; the answer to Links
+	Leader      string `json:"leader,omitempty"`       // the leader's instance, if Links was set
 }
 
 // DiskTimes says how long the last few checks of a node's slowest volume took.
@@ -207,7 +208,7 @@ type LeaseRequest struct {
 	Incarnation placement.Incarnation `json:"incarnation"`
 	Stopping    bool                  `json:"stopping,omitempty"` // it must not get more chains
 	Down        bool                  `json:"down,omitempty"`     // its service is not running
-	Stuck       int                   `json:"stuck,omitempty"`    // calls of Own that ignore the end of their context
+	Stuck       int                   `json:"stuck,omitempty"`    // calls of Own that still run after cancellation
 	Retiring    bool                  `json:"retiring,omitempty"` // like Stopping, but only until its next renewal
 	Check       string                `json:"check,omitempty"`    // health check of its service
 }
@@ -237,8 +238,8 @@ type ReleaseRequest struct {
 	Items []fsm.Release    `json:"items"`
 }
 
-// LoadRequest contains the loads of chains on a node that have changed since its last request
-// to the same leader, in thousandths.
+// LoadRequest reports the loads of a node's chains, in thousandths. It has only the loads that have changed
+// since the node's last request to the same leader.
 type LoadRequest struct {
 	Node  placement.NodeID            `json:"node"`
 	Loads map[placement.ChainID]int64 `json:"loads"`
@@ -256,8 +257,8 @@ type TermAnswer struct {
 	Stalled time.Duration `json:"stalled,omitempty"`
 }
 
-// HistoryRequest asks for the block of a node's history that has the log entry Index, from
-// an offset on.
+// HistoryRequest asks for a part of the history block that contains a log index. Offset is the part's first
+// byte within the block.
 type HistoryRequest struct {
 	Index  uint64 `json:"index"`
 	Offset int    `json:"offset,omitempty"`
@@ -271,20 +272,20 @@ type HistoryAnswer struct {
 	Part []byte `json:"part,omitempty"`
 }
 
-// HeartbeatRequest asks a voter which heartbeat it can sustain. It may also tell the
-// voter to change its heartbeat.
+// HeartbeatRequest asks a voter which heartbeat timeout it can sustain. It may also tell the voter to
+// change its heartbeat timeout.
 type HeartbeatRequest struct {
 	Heartbeat time.Duration `json:"heartbeat,omitempty"` // 0 = no change
 	Why       string        `json:"why,omitempty"`
 }
 
-// HeartbeatAnswer contains the shortest heartbeat that a voter can sustain and the one
-// that it currently uses.
+// HeartbeatAnswer contains the shortest heartbeat timeout that a voter can sustain and the one that it
+// currently uses.
 type HeartbeatAnswer struct {
 	tuning.Report
 	Running time.Duration `json:"running"`
 	Leads   bool          `json:"leads,omitempty"`
-	Fixed   bool          `json:"fixed,omitempty"` // its operator has chosen the heartbeat, so it counts even in a minority
+	Fixed   bool          `json:"fixed,omitempty"` // set by a profile, so faster voters cannot overrule it
 	// Receiving reports whether the server is receiving a snapshot.
 	Receiving bool `json:"receiving,omitempty"`
 	// Lost is the instance of the server's leader, if all streams from that leader have closed. LastIndex is

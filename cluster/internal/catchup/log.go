@@ -6,8 +6,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Log is a log store that puts off the compaction of entries which a follower needs. raft asks for the
-// first index before each compaction, so a later compaction deletes those entries.
+// Log is a log store that postpones the compaction of entries that a follower still needs. The entries are
+// not leaked: raft starts each compaction at the log's first index, so a later one deletes them.
 type Log struct {
 	raft.LogStore
 	Tracker *Tracker
@@ -16,7 +16,7 @@ type Log struct {
 	// Affordable returns how many of the newest entries may be kept.
 	Affordable func() (uint64, error)
 
-	extended atomic.Bool
+	keptExtraEntries atomic.Bool
 }
 
 // StoreLogs implements raft.LogStore.
@@ -27,11 +27,11 @@ func (l *Log) StoreLogs(entries []*raft.Log) error {
 
 // DeleteRange implements raft.LogStore.
 func (l *Log) DeleteRange(from, to uint64) error {
-	kept, err := l.firstKept(from, to)
+	kept, err := l.firstIndexToKeep(from, to)
 	if err != nil {
 		return err
 	}
-	l.extended.Store(kept <= to)
+	l.keptExtraEntries.Store(kept <= to)
 	if kept == from {
 		return nil
 	}
@@ -39,15 +39,16 @@ func (l *Log) DeleteRange(from, to uint64) error {
 	return l.LogStore.DeleteRange(from, kept-1)
 }
 
-// firstKept returns the first index of a range that must not be deleted, or the one after the range.
-func (l *Log) firstKept(from, to uint64) (uint64, error) {
+// firstIndexToKeep returns the lowest index in the range [from, to] to keep for a follower. It returns to+1
+// if the whole range may be deleted.
+func (l *Log) firstIndexToKeep(from, to uint64) (uint64, error) {
 	kept := to + 1
 	needs := l.Tracker.neededEntries(l.Term())
 	if len(needs) == 0 {
 		return kept, nil
 	}
 	last, err := l.LastIndex()
-	if err != nil || to >= last { // the end of the log conflicts with a leader's, and must go
+	if err != nil || to >= last { // not a compaction: raft is truncating entries that conflict with the leader's
 		return kept, err
 	}
 	affordable, err := l.Affordable()
@@ -63,14 +64,14 @@ func (l *Log) firstKept(from, to uint64) (uint64, error) {
 }
 
 // Extended reports whether the last compaction has kept entries for a follower.
-func (l *Log) Extended() bool { return l.extended.Load() }
+func (l *Log) Extended() bool { return l.keptExtraEntries.Load() }
 
 // SnapshotsInUse returns the indexes of the snapshots that were sent to followers which have not resumed
 // log replication yet.
 func (l *Log) SnapshotsInUse() []uint64 {
 	var indexes []uint64
 	for _, n := range l.Tracker.neededEntries(l.Term()) {
-		if n.onSnapshot {
+		if n.isSnapshotIndex {
 			indexes = append(indexes, n.index)
 		}
 	}

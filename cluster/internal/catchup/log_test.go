@@ -20,8 +20,8 @@ func TestDeleteRange(t *testing.T) {
 	}{
 		{"needed", 2, 900, 0, 1, 800, 100, 1000},
 		{"not needed", 2, 900, 0, 1, 50, 51, 1000},
-		{"restarting", 2, 900, keepFor, 1, 800, 100, 1000},
-		{"dead", 2, 900, keepFor + time.Second, 1, 800, 801, 1000},
+		{"restarting", 2, 900, keepEntriesFor, 1, 800, 100, 1000},
+		{"dead", 2, 900, keepEntriesFor + time.Second, 1, 800, 801, 1000},
 		{"beyond the bound", 2, 899, 0, 1, 800, 801, 1000},
 		{"deposed", 0, 900, 0, 1, 800, 801, 1000},
 		{"later term", 3, 900, 0, 1, 800, 801, 1000},

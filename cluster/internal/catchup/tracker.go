@@ -14,56 +14,58 @@ import (
 
 const (
 	// A follower keeps up if one more request brings it all committed entries, and requests are quick.
-	requestEntries = 64
-	slowRequest    = 3 * time.Second
+	entriesPerRequest = 64
+	slowRequestAfter  = 3 * time.Second
 
-	reportAfter = 3 * time.Second  // a shorter delay is not worth a report
-	reportFor   = 15 * time.Second // how long a silent follower is still reported
-	keepFor     = time.Minute      // how long entries are kept for a silent follower, which may be restarting
-	receivedFor = 5 * time.Second  // how long a follower's own count of bytes is used
-	rateWindow  = 30 * time.Second // the shortest time over which rates are measured
+	reportLagAfter   = 3 * time.Second  // a shorter delay is not worth a report
+	reportSilentFor  = 15 * time.Second // how long a silent follower is still reported
+	keepEntriesFor   = time.Minute      // how long entries are kept for a silent follower, which may be restarting
+	receivedBytesTTL = 5 * time.Second  // how long a follower's own count of bytes is used
+	rateWindow       = 30 * time.Second // the shortest time over which rates are measured
 
-	// sentOverhead is about how many bytes a request needs for an entry, beside its data.
-	sentOverhead = 64
+	// entryOverheadBytes is about how many bytes a request needs for an entry, beside its data.
+	entryOverheadBytes = 64
 )
 
 // Tracker knows the followers that are behind this leader. The zero value is ready to use.
 type Tracker struct {
-	mu        sync.Mutex
-	term      uint64
-	followers map[raft.ServerID]*follower
-	written   int64 // bytes of all entries that were stored
+	mu           sync.Mutex
+	term         uint64
+	followers    map[raft.ServerID]*follower
+	writtenBytes int64 // bytes of all entries that were stored
 }
 
 // follower is a server that is behind.
 type follower struct {
 	rpc.CatchUp
 	index uint64 // the follower's last log index, or that of the snapshot being sent
-	// onSnapshot reports whether index is that of a snapshot.
-	onSnapshot bool
-	since      time.Time
-	heardAt    time.Time
-	received   int64 // bytes of the snapshot, as the follower has reported
-	receivedAt time.Time
-	window     window
+	// isSnapshotIndex reports whether index is that of a snapshot.
+	isSnapshotIndex bool
+	behindSince     time.Time
+	heardAt         time.Time
+	receivedBytes   int64 // bytes of the snapshot, as the follower has reported
+	receivedAt      time.Time
+	rateSample      rateSample
 }
 
-// window is a measurement of rates in progress.
-type window struct {
-	began   time.Time
-	written int64 // Tracker.written at the beginning
-	sent    int64
+// rateSample counts bytes over one interval, to compare a follower's transfer rate with the growth of the
+// log.
+type rateSample struct {
+	startedAt      time.Time
+	writtenAtStart int64 // Tracker.writtenBytes when the measurement began
+	sentBytes      int64
 }
 
 func sentBytes(entries []*raft.Log) (n int64) {
 	for _, e := range entries {
-		n += int64(len(e.Data)) + sentOverhead
+		n += int64(len(e.Data)) + entryOverheadBytes
 	}
 	return n
 }
 
-// track returns the record of a follower that has just shown that it runs. The caller holds t.mu.
-func (t *Tracker) track(id raft.ServerID, term uint64) *follower {
+// trackFollower records that a follower was just heard from, and returns its record, which it creates if
+// needed. The caller holds t.mu.
+func (t *Tracker) trackFollower(id raft.ServerID, term uint64) *follower {
 	if term < t.term {
 		return new(follower) // a request from an earlier term: the record is discarded
 	}
@@ -73,25 +75,27 @@ func (t *Tracker) track(id raft.ServerID, term uint64) *follower {
 	}
 	f := t.followers[id]
 	if f == nil {
-		f = &follower{since: time.Now(), window: t.newWindow()}
+		f = &follower{behindSince: time.Now(), rateSample: t.newRateSample()}
 		t.followers[id] = f
 	}
 	f.heardAt = time.Now()
 	return f
 }
 
-func (t *Tracker) newWindow() window { return window{began: time.Now(), written: t.written} }
+func (t *Tracker) newRateSample() rateSample {
+	return rateSample{startedAt: time.Now(), writtenAtStart: t.writtenBytes}
+}
 
 // recordSent adds bytes that were sent to f. The caller holds t.mu.
 func (t *Tracker) recordSent(f *follower, bytes int64) {
-	f.window.sent += bytes
-	took := time.Since(f.window.began)
+	f.rateSample.sentBytes += bytes
+	took := time.Since(f.rateSample.startedAt)
 	if took < rateWindow {
 		return
 	}
-	f.SendRate = int64(float64(f.window.sent) / took.Seconds())
-	f.WriteRate = int64(float64(t.written-f.window.written) / took.Seconds())
-	f.window = t.newWindow()
+	f.SendRate = int64(float64(f.rateSample.sentBytes) / took.Seconds())
+	f.WriteRate = int64(float64(t.writtenBytes-f.rateSample.writtenAtStart) / took.Seconds())
+	f.rateSample = t.newRateSample()
 }
 
 // Heard records that a follower has answered a heartbeat.
@@ -102,8 +106,8 @@ func (t *Tracker) Heard(id raft.ServerID) {
 	if f == nil {
 		return
 	}
-	if time.Since(f.heardAt) > reportFor {
-		f.window = t.newWindow() // do not let the downtime lower the measured rate
+	if time.Since(f.heardAt) > reportSilentFor {
+		f.rateSample = t.newRateSample() // do not let the downtime lower the measured rate
 	}
 	f.heardAt = time.Now()
 }
@@ -119,13 +123,13 @@ func (t *Tracker) Appended(
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if index >= committed || (index+requestEntries >= committed && took < slowRequest) {
+	if index >= committed || (index+entriesPerRequest >= committed && took < slowRequestAfter) {
 		delete(t.followers, id)
 		return
 	}
-	f := t.track(id, asked.Term)
+	f := t.trackFollower(id, asked.Term)
 	f.index = index
-	f.onSnapshot = false
+	f.isSnapshotIndex = false
 	t.recordSent(f, sentBytes(asked.Entries))
 }
 
@@ -158,14 +162,14 @@ func (x *Transfer) Read(b []byte) (int, error) {
 func (x *Transfer) start() {
 	x.Tracker.mu.Lock()
 	defer x.Tracker.mu.Unlock()
-	f := x.Tracker.track(x.To, x.Request.Term)
+	f := x.Tracker.trackFollower(x.To, x.Request.Term)
 	f.index = x.Request.LastLogIndex
-	f.onSnapshot = true
+	f.isSnapshotIndex = true
 	f.Snapshots++
 	f.SnapshotBytes = x.Request.Size
 	f.LogDropped = false
 	f.receivedAt = time.Time{}
-	f.window = x.Tracker.newWindow()
+	f.rateSample = x.Tracker.newRateSample()
 	x.follower = f
 }
 
@@ -176,7 +180,7 @@ func (x *Transfer) End() {
 	if f := x.follower; f != nil {
 		f.SnapshotBytes = 0
 		f.SnapshotDone = 0
-		f.window = x.Tracker.newWindow() // nothing was sent while the follower loaded the snapshot
+		f.rateSample = x.Tracker.newRateSample() // nothing was sent while the follower loaded the snapshot
 	}
 }
 
@@ -186,7 +190,7 @@ func (t *Tracker) Received(id raft.ServerID, bytes int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if f := t.followers[id]; f != nil && bytes > 0 {
-		f.received = bytes
+		f.receivedBytes = bytes
 		f.receivedAt = time.Now()
 	}
 }
@@ -196,7 +200,7 @@ func (t *Tracker) laggingFollowers(term uint64) map[raft.ServerID]*follower {
 	if term != t.term {
 		return nil
 	}
-	maps.DeleteFunc(t.followers, func(_ raft.ServerID, f *follower) bool { return time.Since(f.heardAt) > keepFor })
+	maps.DeleteFunc(t.followers, func(_ raft.ServerID, f *follower) bool { return time.Since(f.heardAt) > keepEntriesFor })
 	return t.followers
 }
 
@@ -208,14 +212,14 @@ func (t *Tracker) Progress(term, committed uint64) []rpc.CatchUp {
 	var all []rpc.CatchUp
 	for _, id := range slices.Sorted(maps.Keys(t.laggingFollowers(term))) {
 		f := t.followers[id]
-		if time.Since(f.since) < reportAfter || time.Since(f.heardAt) > reportFor {
+		if time.Since(f.behindSince) < reportLagAfter || time.Since(f.heardAt) > reportSilentFor {
 			continue
 		}
 		c := f.CatchUp
 		c.Instance = string(id)
 		c.Entries = committed - min(f.index, committed)
-		if time.Since(f.receivedAt) < receivedFor {
-			c.SnapshotDone = min(c.SnapshotDone, f.received)
+		if time.Since(f.receivedAt) < receivedBytesTTL {
+			c.SnapshotDone = min(c.SnapshotDone, f.receivedBytes)
 		}
 		all = append(all, c)
 	}
@@ -225,8 +229,8 @@ func (t *Tracker) Progress(term, committed uint64) []rpc.CatchUp {
 // neededEntry is the first entry that the log must keep for a follower. That is the follower's last entry, whose
 // term raft reads for the next AppendEntries request.
 type neededEntry struct {
-	index      uint64
-	onSnapshot bool
+	index           uint64
+	isSnapshotIndex bool
 }
 
 func (t *Tracker) neededEntries(term uint64) []neededEntry {
@@ -235,7 +239,7 @@ func (t *Tracker) neededEntries(term uint64) []neededEntry {
 	var all []neededEntry
 	for _, f := range t.laggingFollowers(term) {
 		if !f.LogDropped {
-			all = append(all, neededEntry{f.index, f.onSnapshot})
+			all = append(all, neededEntry{f.index, f.isSnapshotIndex})
 		}
 	}
 	return all
@@ -255,5 +259,5 @@ func (t *Tracker) recordCompaction(before uint64) {
 func (t *Tracker) recordStored(entries []*raft.Log) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.written += sentBytes(entries)
+	t.writtenBytes += sentBytes(entries)
 }

@@ -20,7 +20,7 @@ import (
 type Config struct {
 	Consensus *consensus.Runtime
 	Caller    *transport.Caller
-	// LeaderTime returns the present cluster time, or Never if this node does not lead.
+	// LeaderTime returns the current cluster time, or Never if this node does not lead.
 	LeaderTime func() placement.Time
 	Metrics    *metrics.Metrics
 	Logger     hclog.Logger
@@ -29,15 +29,15 @@ type Config struct {
 // Comparer compares the servers' replicated states while this node leads, and answers the leader's
 // requests for this node's digest.
 type Comparer struct {
-	cfg     Config
-	replica replica
+	cfg    Config
+	hasher stateHasher
 
 	lastDigestIndex atomic.Uint64 // index of the last digest that this node gave
 	newResult       chan struct{} // size 1: there is a new result
 
-	result atomic.Pointer[Result]
-	mu     sync.Mutex // held while the result changes
-	logged time.Time  // when a difference was last logged
+	result             atomic.Pointer[Result]
+	mu                 sync.Mutex // held while the result changes
+	differenceLoggedAt time.Time  // when a difference was last logged
 }
 
 // New returns a Comparer that knows no result. It starts nothing.
@@ -49,7 +49,7 @@ func New(cfg Config) *Comparer {
 		ReplicasDiffering: cmp.Or(m.ReplicasDiffering, none.ReplicasDiffering),
 	}
 	c := &Comparer{
-		cfg: cfg, replica: replica{view: cfg.Consensus.View, digest: hexDigest}, newResult: make(chan struct{}, 1),
+		cfg: cfg, hasher: stateHasher{view: cfg.Consensus.View, hashView: hexDigest}, newResult: make(chan struct{}, 1),
 	}
 	c.result.Store(new(Result))
 	return c
@@ -59,17 +59,17 @@ func New(cfg Config) *Comparer {
 func (c *Comparer) Result() Result { return *c.result.Load() }
 
 // BeforeApply must be called before each entry is applied.
-func (c *Comparer) BeforeApply() { c.replica.beforeApply() }
+func (c *Comparer) BeforeApply() { c.hasher.beforeApply() }
 
 // AnswerKeep handles the first call of a comparison: it starts to retain the view that will be hashed.
 func (c *Comparer) AnswerKeep(_ context.Context, _ transport.Identity, q KeepRequest) (KeepAnswer, error) {
-	c.replica.keep(q.Until)
+	c.hasher.keepView(q.Until)
 	return KeepAnswer{Known: c.Result()}, nil
 }
 
 // AnswerSum handles the second call of a comparison: it returns the digest of the state at an index.
 func (c *Comparer) AnswerSum(ctx context.Context, _ transport.Identity, q SumRequest) (SumAnswer, error) {
-	a, err := c.replica.sum(ctx, q.Index)
+	a, err := c.hasher.digestAt(ctx, q.Index)
 	a.Instance = c.cfg.Consensus.Instance()
 	if a.Digest != "" {
 		c.lastDigestIndex.Store(q.Index)
@@ -78,8 +78,8 @@ func (c *Comparer) AnswerSum(ctx context.Context, _ transport.Identity, q SumReq
 	return a, err
 }
 
-// logEvery is how often a node repeats in its log that states differ.
-const logEvery = 10 * time.Minute
+// logDifferenceEvery is how often a node repeats in its log that states differ.
+const logDifferenceEvery = 10 * time.Minute
 
 // AnswerTell handles the third call of a comparison: it stores and logs the result. It ignores the result
 // of a replaced leader.
@@ -99,11 +99,11 @@ func (c *Comparer) AnswerTell(_ context.Context, _ transport.Identity, r Result)
 	}
 	c.cfg.Metrics.StateDiffers.Set(own)
 	c.cfg.Metrics.ReplicasDiffering.Set(float64(len(r.Suspects())))
-	switch found := r.finding(); {
-	case found != "" && (found != before.finding() || time.Since(c.logged) >= logEvery):
-		c.logged = time.Now()
+	switch found := r.describeDifferences(); {
+	case found != "" && (found != before.describeDifferences() || time.Since(c.differenceLoggedAt) >= logDifferenceEvery):
+		c.differenceLoggedAt = time.Now()
 		c.cfg.Logger.Error("replicas differ: "+message, "finding", found, "index", r.Index, "advice", r.Advice())
-	case found == "" && before.finding() != "":
+	case found == "" && before.describeDifferences() != "":
 		c.cfg.Logger.Info("replicas agree again", "index", r.Index, "compared", r.Compared)
 	}
 	return struct{}{}, nil

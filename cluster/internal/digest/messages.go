@@ -18,8 +18,7 @@ type KeepRequest struct {
 	Until placement.Time `json:"until"`
 }
 
-// KeepAnswer has what the server knows from earlier rounds, because a leader that has just
-// started knows nothing.
+// KeepAnswer carries the server's result of earlier comparisons, which a newly started leader lacks.
 type KeepAnswer struct {
 	Known Result `json:"known"`
 }
@@ -32,8 +31,8 @@ type SumRequest struct {
 // SumAnswer contains a digest.
 type SumAnswer struct {
 	Instance string        `json:"instance"`
-	Applied  uint64        `json:"applied"`          // index of its present state
+	Applied  uint64        `json:"applied"`          // index of its current state
 	Format   int           `json:"format"`           // see fsm.DigestFormat
-	Digest   string        `json:"digest,omitempty"` // "" = it has no view of that index
-	Took     time.Duration `json:"took,omitempty"`   // to compute the digest; 0 if it was known
+	Digest   string        `json:"digest,omitempty"` // "" if the server has no view at that index
+	Took     time.Duration `json:"took,omitempty"`   // time to compute the digest; 0 if it was cached
 }

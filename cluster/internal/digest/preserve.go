@@ -21,19 +21,20 @@ func (c *Comparer) Preserve(ctx context.Context) error {
 		switch r := c.Result(); {
 		case len(r.Differ) == 0:
 			preserved = ""
-		case r.finding() == preserved || !c.inMajority(&r):
+		case r.describeDifferences() == preserved || !c.inMajority(&r):
 		default:
 			if err := c.cfg.Consensus.Compact(ctx); err != nil {
 				c.cfg.Logger.Warn("cannot preserve the majority's state yet", "error", err)
 				continue
 			}
-			preserved = r.finding()
+			preserved = r.describeDifferences()
 			c.cfg.Logger.Info("preserved the majority's state in a snapshot")
 		}
 	}
 }
 
-// inMajority reports whether this node took part in the round of a result, and is no suspect.
+// inMajority reports whether this node took part in the given comparison, and its state was not found to
+// differ.
 func (c *Comparer) inMajority(r *Result) bool {
 	return c.lastDigestIndex.Load() == r.Index &&
 		!containsServer(Server{Instance: c.cfg.Consensus.Instance()})(r.Suspects())

@@ -11,9 +11,9 @@ import (
 
 // slowReplica returns a replica whose digests take a second longer, as those of a large state do,
 // and a function that applies an entry.
-func slowReplica(t *testing.T) (r *replica, apply func()) {
+func slowReplica(t *testing.T) (r *stateHasher, apply func()) {
 	m := fsm.New()
-	r = &replica{view: m.View, digest: func(v *fsm.View) (string, error) {
+	r = &stateHasher{view: m.View, hashView: func(v *fsm.View) (string, error) {
 		time.Sleep(time.Second)
 		return hexDigest(v)
 	}}
@@ -34,17 +34,17 @@ func slowReplica(t *testing.T) (r *replica, apply func()) {
 func TestApplyGoesOnDuringADigest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, apply := slowReplica(t)
-		r.keep(placement.Time(2 * time.Second))
+		r.keepView(placement.Time(2 * time.Second))
 		apply()
 		apply()
 		want, _ := hexDigest(r.view())
 		apply()
 		time.AfterFunc(time.Second/2, apply)
-		a, err := r.sum(t.Context(), 2)
+		a, err := r.digestAt(t.Context(), 2)
 		if err != nil || a.Digest != want || r.view().Index != 4 {
 			t.Errorf("got %+v, %v, at index %d; want digest %s at index 4", a, err, r.view().Index, want)
 		}
-		if a, _ := r.sum(t.Context(), 2); a.Digest != "" {
+		if a, _ := r.digestAt(t.Context(), 2); a.Digest != "" {
 			t.Error("the view is still kept after its digest")
 		}
 	})
@@ -54,12 +54,12 @@ func TestApplyGoesOnDuringADigest(t *testing.T) {
 func TestKeptViewExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, apply := slowReplica(t)
-		r.keep(placement.Time(time.Second))
+		r.keepView(placement.Time(time.Second))
 		apply()
 		apply()
-		_, before := r.views()
-		time.Sleep(keepMax + time.Second)
-		if _, after := r.views(); before == nil || after != nil {
+		_, before := r.currentAndKeptViews()
+		time.Sleep(keptViewTTL + time.Second)
+		if _, after := r.currentAndKeptViews(); before == nil || after != nil {
 			t.Errorf("kept at first: %t, later: %t", before != nil, after != nil)
 		}
 	})
@@ -75,7 +75,7 @@ func TestShareOfTheProcessor(t *testing.T) {
 				if writes {
 					apply()
 				}
-				a, _ := r.sum(t.Context(), r.view().Index)
+				a, _ := r.digestAt(t.Context(), r.view().Index)
 				spent += a.Took
 				time.Sleep(pauseAfter(a.Took))
 			}

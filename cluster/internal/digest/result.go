@@ -14,9 +14,9 @@ type Server struct {
 	Instance string `json:"instance"`
 }
 
-// Result is what the rounds so far have found. It must not be changed.
+// Result is the outcome of the state comparisons so far. It must not be changed.
 type Result struct {
-	Term     uint64 `json:"term"`     // of the leader of the last round; 0 = there was none
+	Term     uint64 `json:"term"`     // raft term of the last comparison; 0 = there was none
 	Index    uint64 `json:"index"`    // log index at which the states were compared
 	Compared int    `json:"compared"` // servers that took part
 	// Took is how long the slowest server took for its digest.
@@ -55,8 +55,8 @@ func Names(servers []Server) []string {
 	return names
 }
 
-// finding describes the differences for the log, or returns "" if there are none.
-func (r *Result) finding() string {
+// describeDifferences describes the differences for the log, or returns "" if there are none.
+func (r *Result) describeDifferences() string {
 	var parts []string
 	if len(r.Differ) > 0 {
 		parts = append(parts, "the majority differs from "+strings.Join(Names(r.Differ), ", "))
@@ -71,17 +71,18 @@ func (r *Result) finding() string {
 	return strings.Join(parts, "; ")
 }
 
-// ballot is what a round has learned about a server of the raft configuration.
+// ballot is one server's vote on which replicated state is correct.
 type ballot struct {
 	Server
-	voter bool
-	state string // equal for equal states; "" = it did not take part
+	voter    bool
+	stateKey string // equal for equal states; "" = it did not take part
 }
 
-// judge combines the previous result with the ballots of a new comparison. A majority is more than half of
-// the voters and of the standbys that took part: an absent voter might side with anybody.
-func judge(before *Result, ballots []ballot) Result {
-	groups, electorate := tally(ballots)
+// nextResult combines the previous result with the ballots of a new comparison. A state wins with more than
+// half of the electorate, which is all voters plus the standbys that took part. Absent voters count because
+// they might have any of the states.
+func nextResult(before *Result, ballots []ballot) Result {
+	groups, electorate := groupByState(ballots)
 	after := Result{Compared: len(slices.Concat(groups...))}
 	member := func(s Server) bool {
 		return slices.ContainsFunc(ballots, func(b ballot) bool { return b.Instance == s.Instance })
@@ -111,20 +112,20 @@ func judge(before *Result, ballots []ballot) Result {
 	return after
 }
 
-// tally groups the servers that took part by their states, the largest group first.
-func tally(ballots []ballot) (groups [][]Server, electorate int) {
+// groupByState groups the servers that took part by their states, the largest group first.
+func groupByState(ballots []ballot) (groups [][]Server, electorate int) {
 	place := map[string]int{}
 	for _, b := range slices.SortedFunc(slices.Values(ballots), func(a, b ballot) int { return byNode(a.Server, b.Server) }) {
-		if b.voter || b.state != "" {
+		if b.voter || b.stateKey != "" {
 			electorate++
 		}
-		if b.state == "" {
+		if b.stateKey == "" {
 			continue
 		}
-		if _, known := place[b.state]; !known {
-			place[b.state], groups = len(groups), append(groups, nil)
+		if _, known := place[b.stateKey]; !known {
+			place[b.stateKey], groups = len(groups), append(groups, nil)
 		}
-		groups[place[b.state]] = append(groups[place[b.state]], b.Server)
+		groups[place[b.stateKey]] = append(groups[place[b.stateKey]], b.Server)
 	}
 	slices.SortStableFunc(groups, func(a, b []Server) int { return cmp.Compare(len(b), len(a)) })
 	return groups, electorate

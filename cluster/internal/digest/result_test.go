@@ -14,7 +14,7 @@ func ballotsOf(round string) (ballots []ballot) {
 	for i, c := range strings.Split(round, "") {
 		name := fmt.Sprintf("n%d", i+1)
 		b := ballot{Server: Server{name, "disk-" + name}, voter: c == "-" || c >= "A" && c <= "Z"}
-		if b.state = strings.ToUpper(strings.Trim(c, "-.")); c != "_" {
+		if b.stateKey = strings.ToUpper(strings.Trim(c, "-.")); c != "_" {
 			ballots = append(ballots, b)
 		}
 	}
@@ -55,9 +55,9 @@ func TestJudge(t *testing.T) {
 	} {
 		var r Result
 		for round := range strings.FieldsSeq(rounds) {
-			r = judge(&r, ballotsOf(round))
+			r = nextResult(&r, ballotsOf(round))
 		}
-		if got := r.finding(); got != want || (r.Advice() == "") != (want == "") {
+		if got := r.describeDifferences(); got != want || (r.Advice() == "") != (want == "") {
 			t.Errorf("after %s: %q with advice %q, want %q", rounds, got, r.Advice(), want)
 		}
 	}
@@ -65,8 +65,8 @@ func TestJudge(t *testing.T) {
 
 // The digest of a build with another format says nothing.
 func TestOtherFormatTakesNoPart(t *testing.T) {
-	p := peer{sum: SumAnswer{Applied: 7, Format: fsm.DigestFormat + 1, Digest: "other"}}
-	if b := p.ballot(7); b.state != "" {
-		t.Errorf("it counts as state %q", b.state)
+	p := peer{digestAnswer: SumAnswer{Applied: 7, Format: fsm.DigestFormat + 1, Digest: "other"}}
+	if b := p.ballot(7); b.stateKey != "" {
+		t.Errorf("it counts as state %q", b.stateKey)
 	}
 }

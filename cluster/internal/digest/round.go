@@ -17,14 +17,14 @@ import (
 )
 
 const (
-	// The pause between rounds is busyShare times as long as the slowest server took for its digest, within
-	// these limits. The upper limit is for a server that was suspended meanwhile.
-	busyShare = 100
-	pauseMin  = 30 * time.Second
-	pauseMax  = 15 * time.Minute
+	// The pause between rounds is roundPauseFactor times as long as the slowest server took for its digest,
+	// within these limits. The upper limit matters if a server was suspended while it hashed.
+	roundPauseFactor = 100
+	roundPauseMin    = 30 * time.Second
+	roundPauseMax    = 15 * time.Minute
 
 	callTimeout = 2 * time.Second // of the calls Keep and Tell; also how far ahead KeepRequest.Until lies
-	commitMax   = time.Second     // how long the leader waits for the entries up to Until to commit
+	commitWait  = time.Second     // how long the leader waits for the entries up to Until to commit
 	sumTimeout  = time.Minute
 )
 
@@ -35,20 +35,20 @@ func (c *Comparer) Run(ctx context.Context) error {
 	for wait.Sleep(ctx, pauseAfter(took)) {
 		took = max(c.compareOnce(ctx), c.Result().Took)
 	}
-	c.replica.keep(placement.Never)
+	c.hasher.keepView(placement.Never)
 	return nil
 }
 
 func pauseAfter(took time.Duration) time.Duration {
-	return max(busyShare*min(took, pauseMax/busyShare), pauseMin)
+	return max(roundPauseFactor*min(took, roundPauseMax/roundPauseFactor), roundPauseMin)
 }
 
 // peer is a server during a round.
 type peer struct {
 	consensus.Server
-	answers bool // the server has answered Keep
-	known   Result
-	sum     SumAnswer
+	answeredKeep   bool // the server has answered Keep
+	previousResult Result
+	digestAnswer   SumAnswer
 }
 
 // compareOnce compares the states once if this node leads. It returns how long the slowest digest took.
@@ -62,51 +62,51 @@ func (c *Comparer) compareOnce(ctx context.Context) (took time.Duration) {
 	for _, s := range c.cfg.Consensus.Servers() {
 		peers = append(peers, &peer{Server: s})
 	}
-	if len(peers) < 2 && c.result.Load().finding() == "" {
+	if len(peers) < 2 && c.result.Load().describeDifferences() == "" {
 		return 0
 	}
-	index, ok := c.keepAll(ctx, peers, now.Add(callTimeout))
+	index, ok := c.keepViewOnAll(ctx, peers, now.Add(callTimeout))
 	if !ok {
 		return 0
 	}
-	answering := slices.DeleteFunc(slices.Clone(peers), func(p *peer) bool { return !p.answers })
+	answering := slices.DeleteFunc(slices.Clone(peers), func(p *peer) bool { return !p.answeredKeep })
 	forEachPeer(ctx, answering, sumTimeout, func(ctx context.Context, p *peer) {
-		if a, err := ask(ctx, c, p, MethodSum, SumRequest{index}, c.AnswerSum); err == nil && a.Instance == p.Instance {
-			p.sum = a
+		if a, err := callPeer(ctx, c, p, MethodSum, SumRequest{index}, c.AnswerSum); err == nil && a.Instance == p.Instance {
+			p.digestAnswer = a
 		}
 	})
 
 	before, last := c.Result(), c.cfg.Consensus.Raft().LastIndex()
 	var ballots []ballot
 	for _, p := range peers {
-		took = max(took, p.sum.Took)
+		took = max(took, p.digestAnswer.Took)
 		ballots = append(ballots, p.ballot(last))
-		if cmp.Or(cmp.Compare(p.known.Term, before.Term), cmp.Compare(p.known.Index, before.Index)) > 0 {
-			before = p.known
+		if cmp.Or(cmp.Compare(p.previousResult.Term, before.Term), cmp.Compare(p.previousResult.Index, before.Index)) > 0 {
+			before = p.previousResult
 		}
 	}
-	result := judge(&before, ballots)
+	result := nextResult(&before, ballots)
 	result.Term, result.Index, result.Took = number, index, took
 	if c.stillLeads(ctx, term, &result) {
 		forEachPeer(ctx, answering, callTimeout, func(ctx context.Context, p *peer) {
-			_, _ = ask(ctx, c, p, MethodTell, result, c.AnswerTell) // the next round sends a result again
+			_, _ = callPeer(ctx, c, p, MethodTell, result, c.AnswerTell) // the next round sends a result again
 		})
 	}
 	return took
 }
 
-// keepAll makes the servers keep their last view up to a cluster time, waits for that time, and
+// keepViewOnAll makes the servers keep their last view up to a cluster time, waits for that time, and
 // returns the index of the view.
-func (c *Comparer) keepAll(ctx context.Context, peers []*peer, until placement.Time) (index uint64, ok bool) {
-	due := time.Now().Add(callTimeout + commitMax)
+func (c *Comparer) keepViewOnAll(ctx context.Context, peers []*peer, until placement.Time) (index uint64, ok bool) {
+	due := time.Now().Add(callTimeout + commitWait)
 	forEachPeer(ctx, peers, callTimeout, func(ctx context.Context, p *peer) {
-		a, err := ask(ctx, c, p, MethodKeep, KeepRequest{until}, c.AnswerKeep)
-		p.answers, p.known = err == nil, a.Known
+		a, err := callPeer(ctx, c, p, MethodKeep, KeepRequest{until}, c.AnswerKeep)
+		p.answeredKeep, p.previousResult = err == nil, a.Known
 	})
 	if !wait.Sleep(ctx, time.Until(due)) {
 		return 0, false
 	}
-	_, kept := c.replica.views()
+	_, kept := c.hasher.currentAndKeptViews()
 	if kept == nil {
 		return 0, false
 	}
@@ -118,19 +118,19 @@ func (c *Comparer) keepAll(ctx context.Context, peers []*peer, until placement.T
 func (p *peer) ballot(last uint64) ballot {
 	b := ballot{Server: Server{Node: cmp.Or(string(p.Node), p.Instance), Instance: p.Instance}, voter: p.Voter}
 	switch {
-	case p.sum.Applied > last: // the server has entries that the leader lacks; an idle log never gets that far
-		b.state = fmt.Sprintf("ahead, at %d", p.sum.Applied)
-	case p.sum.Format == fsm.DigestFormat:
-		b.state = p.sum.Digest
+	case p.digestAnswer.Applied > last: // the server has entries that the leader lacks; an idle log never gets that far
+		b.stateKey = fmt.Sprintf("ahead, at %d", p.digestAnswer.Applied)
+	case p.digestAnswer.Format == fsm.DigestFormat:
+		b.stateKey = p.digestAnswer.Digest
 	}
 	return b
 }
 
-// stillLeads reports whether the term in which a round began has lasted. Otherwise a server may be ahead
-// for good reason, or a restore may have replaced the state at the index. Before a result raises an alarm,
-// a majority must confirm that this node still leads.
+// stillLeads reports whether this node still leads in the term in which the comparison began. If not, the
+// result is unreliable: a server may have entries of a newer leader, or a restore may have replaced the
+// state. If the result shows a difference, stillLeads also has a quorum confirm the leadership.
 func (c *Comparer) stillLeads(ctx context.Context, term *consensus.Term, r *Result) bool {
-	if r.finding() != "" {
+	if r.describeDifferences() != "" {
 		ctx, cancel := context.WithTimeout(ctx, callTimeout)
 		defer cancel()
 		if _, err := c.cfg.Consensus.Read(ctx, consensus.Linearizable); err != nil {
@@ -140,7 +140,7 @@ func (c *Comparer) stillLeads(ctx context.Context, term *consensus.Term, r *Resu
 	return c.cfg.Consensus.Term() == term
 }
 
-// forEachPeer calls do for all peers at once, and waits for the calls.
+// forEachPeer calls a function for all peers concurrently, and waits for the calls.
 func forEachPeer(ctx context.Context, peers []*peer, timeout time.Duration, do func(context.Context, *peer)) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -151,8 +151,9 @@ func forEachPeer(ctx context.Context, peers []*peer, timeout time.Duration, do f
 	calls.Wait()
 }
 
-// ask calls a method of a server, or local if that is this node.
-func ask[Q, A any](ctx context.Context, c *Comparer, p *peer, method string, request Q,
+// callPeer calls an RPC method on a server. If the server is this node, it calls the local handler
+// directly.
+func callPeer[Q, A any](ctx context.Context, c *Comparer, p *peer, method string, request Q,
 	local func(context.Context, transport.Identity, Q) (A, error),
 ) (A, error) {
 	if p.Instance == c.cfg.Consensus.Instance() {

@@ -16,20 +16,20 @@ import (
 // Network is a network that remembers the addresses of names. Create one with [New].
 type Network struct {
 	transport.Network
-	cache      *resolve.Cache
-	wasReached atomic.Bool   // a node has reached this one at its advertised address
-	outwardSet chan struct{} // size 1: outward has been set
-	changed    wait.Notifier // own has changed
+	cache                *resolve.Cache
+	wasReached           atomic.Bool   // a node has reached this one at its advertised address
+	outboundIPSet        chan struct{} // size 1
+	gossipAddressChanged wait.Notifier // wakes the callers of Own
 
-	mu      sync.Mutex
-	outward netip.Addr     // the local IP address of the first stream with another machine
-	own     netip.AddrPort // the address that this node gossips
+	mu            sync.Mutex
+	outboundIP    netip.Addr     // the local IP address of the first stream with another machine
+	gossipAddress netip.AddrPort // the address that this node gossips
 }
 
 // New returns a network on top of another. It starts nothing.
 func New(below transport.Network) *Network {
 	return &Network{
-		Network: below, outwardSet: make(chan struct{}, 1),
+		Network: below, outboundIPSet: make(chan struct{}, 1),
 		cache: resolve.New(func(ctx context.Context, host string) ([]string, error) {
 			ips, err := below.Resolve(ctx, net.JoinHostPort(host, "0"))
 			for i, addr := range ips {
@@ -85,9 +85,9 @@ func (n *Network) Met(s transport.Met) {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if !n.outward.IsValid() {
-		n.outward = local
-		n.outwardSet <- struct{}{} // happens once
+	if !n.outboundIP.IsValid() {
+		n.outboundIP = local
+		n.outboundIPSet <- struct{}{} // happens once
 	}
 }
 
@@ -96,13 +96,13 @@ func (n *Network) Met(s transport.Met) {
 func (n *Network) Own() (netip.AddrPort, <-chan struct{}) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.own, n.changed.Next()
+	return n.gossipAddress, n.gossipAddressChanged.Next()
 }
 
-func (n *Network) outwardIP() netip.Addr {
+func (n *Network) knownOutboundIP() netip.Addr {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.outward
+	return n.outboundIP
 }
 
 // isLocal reports whether ip is an address of this machine.

@@ -25,15 +25,15 @@ func TestFailedNamesAreRetried(t *testing.T) {
 			peers = append(peers, fmt.Sprintf("n%d:7400", i))
 			n.Resolve(t.Context(), peers[i])
 		}
-		w := &watch{Config: Config{Peers: func() []string { return peers }}, network: n}
+		w := &nameMonitor{Config: Config{Peers: func() []string { return peers }}, network: n}
 		lookups = 0
-		w.retryPeers(t.Context())
-		if why := w.peersProblem(); lookups != 1 || why == "" {
+		w.retryPeerLookups(t.Context())
+		if why := w.describeUnresolvedPeers(); lookups != 1 || why == "" {
 			t.Errorf("during the outage: %d lookups, and the report %q", lookups, why)
 		}
 		outage = nil
-		w.retryPeers(t.Context())
-		if why := w.peersProblem(); why != "" {
+		w.retryPeerLookups(t.Context())
+		if why := w.describeUnresolvedPeers(); why != "" {
 			t.Errorf("after the outage: %s", why)
 		}
 	})

@@ -18,10 +18,10 @@ import (
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
-// Times of the watch.
+// The interval of [Network.Watch], and its timeout for saving addresses to disk.
 const (
-	watchEvery  = 2 * time.Second
-	saveTimeout = time.Second
+	resolveEvery = 2 * time.Second
+	saveTimeout  = time.Second
 )
 
 // Config is what [Network.Watch] needs from its node. All fields are required.
@@ -36,35 +36,35 @@ type Config struct {
 	Logger   hclog.Logger
 }
 
-// watch is the state of one call of Watch.
-type watch struct {
+// nameMonitor is the state of one call of Watch.
+type nameMonitor struct {
 	Config
-	network  *Network
-	host     string         // the host of the advertised address
-	bound    netip.AddrPort // the listening address; its IP is invalid for a wildcard
-	resolved netip.AddrPort // the last address that host resolved to in this process
-	local    bool           // resolved is an address of this machine
+	network         *Network
+	host            string         // the host of the advertised address
+	boundAddr       netip.AddrPort // the listening address; its IP is invalid for a wildcard
+	lastResolved    netip.AddrPort // the last address that host resolved to in this process
+	resolvedIsLocal bool           // lastResolved is an address of this machine
 }
 
 // Watch keeps resolving the node's own host name, and saves the known addresses of all names, until ctx ends.
 func (n *Network) Watch(ctx context.Context, cfg Config) error {
-	w := &watch{Config: cfg, network: n, host: hostOf(cfg.Port.AdvertiseAddr())}
-	w.bound, _ = netip.ParseAddrPort(cfg.Port.PacketConn().LocalAddr().String()) // on error, only DNS is used
+	w := &nameMonitor{Config: cfg, network: n, host: hostOf(cfg.Port.AdvertiseAddr())}
+	w.boundAddr, _ = netip.ParseAddrPort(cfg.Port.PacketConn().LocalAddr().String()) // on error, only DNS is used
 	if ip, err := netip.ParseAddr(hostOf(cfg.Listen)); hostOf(cfg.Listen) == "" || err == nil && ip.IsUnspecified() {
-		w.bound = netip.AddrPortFrom(netip.Addr{}, w.bound.Port())
+		w.boundAddr = netip.AddrPortFrom(netip.Addr{}, w.boundAddr.Port())
 	}
-	disk := datadir.NewVolume("the data directory") // a disk that hangs must not delay its other users
+	disk := datadir.NewVolume("the data directory") // a separate queue, so that a hung save delays no other write
 	defer disk.Stop(saveTimeout)
-	ticker := time.NewTicker(watchEvery)
+	ticker := time.NewTicker(resolveEvery)
 	defer ticker.Stop()
 	for saved, reported := cfg.Dir.Names(), ""; ; {
 		own, why := w.ownAddress(ctx)
 		if ctx.Err() != nil {
 			return nil
 		}
-		n.setOwn(own)
-		w.retryPeers(ctx)
-		if why = cmp.Or(why, w.peersProblem()); why != reported {
+		n.setGossipAddress(own)
+		w.retryPeerLookups(ctx)
+		if why = cmp.Or(why, w.describeUnresolvedPeers()); why != reported {
 			w.reportProblem(why)
 			reported = why
 		}
@@ -82,14 +82,14 @@ func (n *Network) Watch(ctx context.Context, cfg Config) error {
 		}
 		select {
 		case <-ticker.C:
-		case <-n.outwardSet:
+		case <-n.outboundIPSet:
 		case <-ctx.Done():
 			return nil
 		}
 	}
 }
 
-func (w *watch) reportProblem(why string) {
+func (w *nameMonitor) reportProblem(why string) {
 	w.Report(why)
 	if why == "" {
 		w.Logger.Info("host names resolve as they should")
@@ -98,24 +98,25 @@ func (w *watch) reportProblem(why string) {
 	}
 }
 
-func (n *Network) setOwn(own netip.AddrPort) {
+func (n *Network) setGossipAddress(own netip.AddrPort) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if own != n.own {
-		n.own = own
-		n.changed.Notify()
+	if own != n.gossipAddress {
+		n.gossipAddress = own
+		n.gossipAddressChanged.Notify()
 	}
 }
 
 // ownAddress returns the address for gossip, if there is one, and what is wrong with the advertised one.
-func (w *watch) ownAddress(ctx context.Context) (own netip.AddrPort, why string) {
-	all, _ := w.network.Resolve(ctx, w.Port.AdvertiseAddr()) // Failures has the cause
+func (w *nameMonitor) ownAddress(ctx context.Context) (own netip.AddrPort, why string) {
+	all, _ := w.network.Resolve(ctx, w.Port.AdvertiseAddr()) // the error is read from the cache's Failures below
 	best, local := w.chooseAddress(all)
 	machine := w.machineAddress()
 	if cause, failed := w.network.cache.Failures()[w.host]; failed || !best.IsValid() {
 		w.network.wasReached.Store(false)
 		why = fmt.Sprintf("its name %s does not resolve (%s)", w.host, cmp.Or(cause, "no usable address"))
-		if machine.IsValid() && (!best.IsValid() || best.Addr().IsLoopback() && !machine.Addr().IsLoopback() || !local && best != w.resolved) {
+		if machine.IsValid() && (!best.IsValid() || best.Addr().IsLoopback() && !machine.Addr().IsLoopback() ||
+			!local && best != w.lastResolved) {
 			best = machine
 		}
 		if !best.IsValid() {
@@ -123,10 +124,10 @@ func (w *watch) ownAddress(ctx context.Context) (own netip.AddrPort, why string)
 		}
 		return best, fmt.Sprintf("%s; it goes on with the address %v, and the last known ones of other nodes", why, best.Addr())
 	}
-	if best != w.resolved && w.resolved.IsValid() {
+	if best != w.lastResolved && w.lastResolved.IsValid() {
 		w.network.wasReached.Store(false)
 	}
-	w.resolved, w.local = best, local
+	w.lastResolved, w.resolvedIsLocal = best, local
 	switch {
 	case best.Addr().IsLoopback() && machine.IsValid() && !machine.Addr().IsLoopback():
 		if !resolve.IsName(w.host) {
@@ -135,8 +136,8 @@ func (w *watch) ownAddress(ctx context.Context) (own netip.AddrPort, why string)
 		return machine, fmt.Sprintf("its name %s resolves to the loopback address %v there, so it gossips %v instead: correct /etc/hosts", w.host, best.Addr(), machine.Addr())
 	case best.Addr().IsLoopback() && machine.Addr().IsLoopback():
 		why = w.loopbackProblem(ctx, machine.Addr())
-	case !local && resolve.IsName(w.host) && w.network.outwardIP().IsValid() &&
-		!w.network.wasReached.Load(): // behind NAT, the others do call
+	case !local && resolve.IsName(w.host) && w.network.knownOutboundIP().IsValid() &&
+		!w.network.wasReached.Load(): // a node behind NAT is fine once reached
 		why = fmt.Sprintf("its name %s resolves to %v, which is no address of its machine, and no node has reached it there: correct DNS, or wait for it", w.host, best.Addr())
 	}
 	return best, why
@@ -144,7 +145,7 @@ func (w *watch) ownAddress(ctx context.Context) (own netip.AddrPort, why string)
 
 // loopbackProblem says what is wrong if the port is bound to a loopback address, and a seed or a peer is on
 // another machine.
-func (w *watch) loopbackProblem(ctx context.Context, bound netip.Addr) string {
+func (w *nameMonitor) loopbackProblem(ctx context.Context, bound netip.Addr) string {
 	here := func(text string) bool {
 		addr, err := netip.ParseAddrPort(text)
 		return err != nil || addr.Addr().IsLoopback() || w.network.isLocal(addr.Addr())
@@ -163,7 +164,7 @@ func (w *watch) loopbackProblem(ctx context.Context, bound netip.Addr) string {
 
 // chooseAddress returns the best of the addresses of the node's name: the bound one, another one of this machine,
 // one elsewhere, or else a loopback address.
-func (w *watch) chooseAddress(all []string) (best netip.AddrPort, local bool) {
+func (w *nameMonitor) chooseAddress(all []string) (best netip.AddrPort, local bool) {
 	rank := 0
 	for _, text := range all {
 		addr, err := netip.ParseAddrPort(text)
@@ -171,11 +172,11 @@ func (w *watch) chooseAddress(all []string) (best netip.AddrPort, local bool) {
 		switch {
 		case err != nil || addr.Addr().IsUnspecified():
 			continue
-		case addr.Addr() == w.bound.Addr():
+		case addr.Addr() == w.boundAddr.Addr():
 			r = 4
 		case addr.Addr().IsLoopback():
 			r = 1
-		case !resolve.IsName(w.host) || addr == w.resolved && w.local || w.network.isLocal(addr.Addr()):
+		case !resolve.IsName(w.host) || addr == w.lastResolved && w.resolvedIsLocal || w.network.isLocal(addr.Addr()):
 			r = 3
 		}
 		if r > rank {
@@ -187,13 +188,14 @@ func (w *watch) chooseAddress(all []string) (best netip.AddrPort, local bool) {
 
 // machineAddress returns the address of the node port without asking DNS. It is invalid if the port
 // listens on all addresses, and has had no stream with another machine yet.
-func (w *watch) machineAddress() netip.AddrPort {
-	return netip.AddrPortFrom(cmp.Or(w.bound.Addr(), w.network.outwardIP()), w.bound.Port())
+func (w *nameMonitor) machineAddress() netip.AddrPort {
+	return netip.AddrPortFrom(cmp.Or(w.boundAddr.Addr(), w.network.knownOutboundIP()), w.boundAddr.Port())
 }
 
-// retryPeers looks up the failed names of live nodes in random order, until one fails again. Gossip rarely looks
-// up a live node of a large cluster, so an outage of the name server would be reported long after its end.
-func (w *watch) retryPeers(ctx context.Context) {
+// retryPeerLookups looks up the failed names of live nodes in random order, until one fails again. Gossip
+// rarely looks up a live node of a large cluster, so without these retries a DNS outage would still be
+// reported long after its end.
+func (w *nameMonitor) retryPeerLookups(ctx context.Context) {
 	failures := w.network.cache.Failures()
 	if len(failures) == 0 {
 		return
@@ -212,9 +214,9 @@ func (w *watch) retryPeers(ctx context.Context) {
 	}
 }
 
-// peersProblem says which names of live nodes do not resolve here. The name of a node that is down may
-// well be gone.
-func (w *watch) peersProblem() string {
+// describeUnresolvedPeers says which names of live nodes do not resolve here. It ignores nodes that are
+// down, whose DNS records may have been removed on purpose.
+func (w *nameMonitor) describeUnresolvedPeers() string {
 	failures := w.network.cache.Failures()
 	if len(failures) == 0 {
 		return ""

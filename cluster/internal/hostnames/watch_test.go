@@ -31,7 +31,7 @@ func TestBoundToLoopback(t *testing.T) {
 		{"h1:7400", "127.0.0.1:7410", "h1:7400"},
 		{"h3:7400", "10.0.0.2:7400", "10.0.0.2:7400"},
 	} {
-		w := &watch{network: network, host: "h3", bound: netip.MustParseAddrPort("127.0.1.1:7400"), Config: Config{
+		w := &nameMonitor{network: network, host: "h3", boundAddr: netip.MustParseAddrPort("127.0.1.1:7400"), Config: Config{
 			Port: port, Listen: "h3:7400", Seeds: []string{c.seed}, Peers: func() []string { return []string{c.peer} },
 		}}
 		_, why := w.ownAddress(t.Context())

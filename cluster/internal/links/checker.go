@@ -11,16 +11,16 @@ import (
 
 // How many checks in a row must fail before a fault is reported.
 const (
-	failuresMin     = 8
-	callFailuresMin = 5  // each may wait for callTimeout
-	stallsMin       = 15 // a batch of entries may take long to arrive
+	failedChecksMin  = 8
+	callFailuresMin  = 5  // fewer, because each failed call may take callTimeout
+	stalledChecksMin = 15 // more, because a batch of entries may take long to arrive
 )
 
-const checksMax = 100 // checks per second, of all nodes together
+const checksPerSecondMax = 100 // checks per second, of all nodes together
 
 // Every returns the time between two checks of a node in a cluster of that size.
 func Every(nodes int) time.Duration {
-	return max(time.Second, time.Duration(nodes)*time.Second/checksMax)
+	return max(time.Second, time.Duration(nodes)*time.Second/checksPerSecondMax)
 }
 
 // Peer is another node.
@@ -37,15 +37,15 @@ func (p Peer) name() string {
 	return string(p.Node)
 }
 
-// State is what a node knows at one moment.
+// State is what the link checks need to know about this node at one moment.
 type State struct {
 	Instance string
 	Address  string // as advertised
 	Nodes    int
 	Leader   string // the instance that raft follows, or ""
 	Progress uint64 // changes while entries arrive
-	Waiting  bool   // its log lacks committed entries, and the cause is not a snapshot
-	Excused  bool   // another condition explains why it has no streams
+	Waiting  bool   // the node lacks committed entries, and is not waiting for a snapshot
+	Excused  bool   // another fault, such as a bad certificate, explains why streams fail
 }
 
 // Gossip is the part of the gossip that a Checker uses.
@@ -71,48 +71,48 @@ type Config struct {
 
 // Checker checks the links of one node.
 type Checker struct {
-	cfg    Config
-	probes atomic.Uint64
+	cfg            Config
+	probesReceived atomic.Uint64
 
-	gossip, outbound, inbound, heartbeats, entries fault
+	gossipFault, outboundFault, inboundFault, heartbeatFault, entriesFault fault
 }
 
 // New returns a Checker. It starts nothing.
 func New(cfg Config) *Checker { return &Checker{cfg: cfg} }
 
 // Probed records that a call of the leader has arrived.
-func (c *Checker) Probed() { c.probes.Add(1) }
+func (c *Checker) Probed() { c.probesReceived.Add(1) }
 
-// fault tracks one kind of link failure. Only one goroutine updates it, but any may call [fault.why].
+// fault tracks one kind of link failure. Only one goroutine updates it, but any may call [fault.reason].
 type fault struct {
-	failures int // in a row
-	cause    atomic.Value
+	failuresInARow int // reset by a successful check
+	cause          atomic.Value
 }
 
-func (f *fault) why() string {
+func (f *fault) reason() string {
 	why, _ := f.cause.Load().(string)
 	return why
 }
 
-// update records the result of a check. It stores the reason only when the count of consecutive failures
-// is a multiple of needed, because each new reason costs a log entry.
+// update records the result of a check. The fault is set after the needed number of consecutive failures.
+// Its reason is refreshed only after as many failures again, because each new reason costs a log entry.
 func (f *fault) update(failed bool, needed int, why string) {
 	if !failed {
-		f.end()
+		f.clear()
 		return
 	}
-	f.failures++
-	if f.failures%needed == 0 {
+	f.failuresInARow++
+	if f.failuresInARow%needed == 0 {
 		f.cause.Store(why)
 	}
 }
 
-func (f *fault) end() {
-	f.failures = 0
+func (f *fault) clear() {
+	f.failuresInARow = 0
 	f.cause.Store("")
 }
 
-func (c *Checker) report(kind placement.ConditionKind, was, is string) {
+func (c *Checker) reportIfChanged(kind placement.ConditionKind, was, is string) {
 	if is != was {
 		c.cfg.Report(kind, is)
 	}

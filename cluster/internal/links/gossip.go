@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	pingsMax = 16 // peers in one check
-	namesMax = 3
+	pingsPerCheckMax = 16 // peers in one check
+	namesShownMax    = 3
 )
 
 // WatchGossip checks that gossip's packets get through, until ctx ends. memberlist hides their loss,
@@ -20,23 +20,23 @@ const (
 func (c *Checker) WatchGossip(ctx context.Context) error {
 	var packets uint64 // the count of received packets when the current series of failures began
 	for turn := 0; beat.Wait(ctx, Every(c.cfg.State().Nodes)); turn++ {
-		s, peers, was := c.cfg.State(), c.cfg.Alive(), c.gossip.why()
-		failedBefore := c.gossip.failures > 0
+		s, peers, was := c.cfg.State(), c.cfg.Alive(), c.gossipFault.reason()
+		failedBefore := c.gossipFault.failuresInARow > 0
 		if len(peers) == 0 || (!failedBefore && c.ping(ctx, peers[turn%len(peers)])) {
-			c.gossip.end()
-			c.report(placement.ConditionGossip, was, "")
+			c.gossipFault.clear()
+			c.reportIfChanged(placement.ConditionGossip, was, "")
 			continue
 		}
-		if c.gossip.failures%failuresMin == 0 {
+		if c.gossipFault.failuresInARow%failedChecksMin == 0 {
 			packets = c.cfg.Gossip.Packets()
 		}
-		switch silent := c.silentMajority(ctx, peers); {
+		switch silent := c.findSilentMajority(ctx, peers); {
 		case silent == nil:
-			c.gossip.end()
+			c.gossipFault.clear()
 		case s.Leader != "" && !s.Waiting: // otherwise this node does not know who is alive
-			c.gossip.update(true, failuresMin, c.whyNoGossip(s, silent, c.cfg.Gossip.Packets() > packets))
+			c.gossipFault.update(true, failedChecksMin, c.whyNoGossip(s, silent, c.cfg.Gossip.Packets() > packets))
 		}
-		c.report(placement.ConditionGossip, was, c.gossip.why())
+		c.reportIfChanged(placement.ConditionGossip, was, c.gossipFault.reason())
 	}
 	return nil
 }
@@ -45,10 +45,10 @@ func (c *Checker) ping(ctx context.Context, p Peer) bool {
 	return c.cfg.Gossip.Ping(ctx, string(p.Node), p.Address)
 }
 
-// silentMajority pings a sample of the peers, and returns those that do not answer. It returns nil if at
+// findSilentMajority pings a sample of the peers, and returns those that do not answer. It returns nil if at
 // least half of them answer, because then the fault lies with the silent peers.
-func (c *Checker) silentMajority(ctx context.Context, peers []Peer) (silent []Peer) {
-	answered := make([]bool, min(len(peers), pingsMax))
+func (c *Checker) findSilentMajority(ctx context.Context, peers []Peer) (silent []Peer) {
+	answered := make([]bool, min(len(peers), pingsPerCheckMax))
 	sample := func(i int) Peer { return peers[i*len(peers)/len(answered)] }
 	var pings sync.WaitGroup
 	for i := range answered {
@@ -70,11 +70,11 @@ func (c *Checker) silentMajority(ctx context.Context, peers []Peer) (silent []Pe
 // have arrived, whether or not they could be decrypted.
 func (c *Checker) whyNoGossip(s State, silent []Peer, receives bool) string {
 	var names []string
-	for _, p := range silent[:min(len(silent), namesMax)] {
+	for _, p := range silent[:min(len(silent), namesShownMax)] {
 		names = append(names, p.name())
 	}
 	who := strings.Join(names, ", ")
-	if len(silent) > namesMax {
+	if len(silent) > namesShownMax {
 		who += " and others"
 	}
 	heard := slices.ContainsFunc(silent, func(p Peer) bool { return c.cfg.Gossip.Hears(string(p.Node)) })

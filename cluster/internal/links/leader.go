@@ -18,9 +18,9 @@ const callTimeout = 2 * time.Second
 // Faults returns the current faults of this node's gossip, raft streams and calls.
 func (c *Checker) Faults() rpc.LinkFaults {
 	return rpc.LinkFaults{
-		Gossip: c.gossip.why(),
-		Raft:   cmp.Or(c.heartbeats.why(), c.entries.why()),
-		Calls:  cmp.Or(c.outbound.why(), c.inbound.why()),
+		Gossip: c.gossipFault.reason(),
+		Raft:   cmp.Or(c.heartbeatFault.reason(), c.entriesFault.reason()),
+		Calls:  cmp.Or(c.outboundFault.reason(), c.inboundFault.reason()),
 	}
 }
 
@@ -28,7 +28,7 @@ func (c *Checker) Faults() rpc.LinkFaults {
 // to forward to the leader. The text has no names or addresses, because anyone may read it.
 func (c *Checker) CutOff() string {
 	switch {
-	case c.outbound.why() != "":
+	case c.outboundFault.reason() != "":
 		return "the node cannot call the leader; see holdfast status"
 	case c.Faults().Raft != "":
 		return "the leader's raft messages do not reach the node; see holdfast status"
@@ -39,12 +39,12 @@ func (c *Checker) CutOff() string {
 // leaderCheck is what WatchLeader remembers from one check to the next.
 type leaderCheck struct {
 	*Checker
-	leaderHint   string // the leader according to the last answer
-	turn         int
-	leaderless   int // checks in a row that have not reached a leader
-	inconclusive int // calls in a row that failed for a node that may be down
-	lastProbes   uint64
-	lastProgress uint64
+	leaderHint        string // the leader according to the last answer
+	voterIndex        int
+	leaderlessChecks  int // checks in a row that have not reached a leader
+	inconclusiveCalls int // consecutive failed calls to a peer that may simply be down
+	lastProbeCount    uint64
+	lastProgress      uint64
 }
 
 // WatchLeader checks raft and calls between this node and the leader, until ctx ends.
@@ -56,35 +56,35 @@ func (c *Checker) WatchLeader(ctx context.Context) error {
 		was := c.Faults()
 		l.check(ctx, c.cfg.State())
 		is := c.Faults()
-		c.report(placement.ConditionCalls, was.Calls, is.Calls)
-		c.report(placement.ConditionRaft, was.Raft, is.Raft)
+		c.reportIfChanged(placement.ConditionCalls, was.Calls, is.Calls)
+		c.reportIfChanged(placement.ConditionRaft, was.Raft, is.Raft)
 	}
 	return nil
 }
 
 func (l *leaderCheck) check(ctx context.Context, s State) {
-	peer, ok := l.target(s)
+	peer, ok := l.peerToCall(s)
 	if !ok {
-		l.outbound.end()
+		l.outboundFault.clear()
 		l.clearInboundFaults()
 		return
 	}
-	l.call(ctx, peer)
+	l.checkOutbound(ctx, peer)
 	if l.leaderHint == peer.Instance {
-		l.leaderless = 0
+		l.leaderlessChecks = 0
 		l.checkInbound(peer)
 		return
 	}
 	// No leader was reached, so inbound traffic cannot be checked. Known faults are kept for a few checks, so
 	// that an election does not clear them.
-	l.leaderless++
-	if l.leaderless >= failuresMin || (s.Leader != "" && l.heartbeats.why() != "") {
+	l.leaderlessChecks++
+	if l.leaderlessChecks >= failedChecksMin || (s.Leader != "" && l.heartbeatFault.reason() != "") {
 		l.clearInboundFaults()
 	}
 }
 
-// target returns the node to call: the leader or, to find it, each voter in turn.
-func (l *leaderCheck) target(s State) (Peer, bool) {
+// peerToCall returns the node to call: the leader or, to find it, each voter in turn.
+func (l *leaderCheck) peerToCall(s State) (Peer, bool) {
 	if s.Excused || s.Leader == s.Instance {
 		return Peer{}, false
 	}
@@ -95,12 +95,12 @@ func (l *leaderCheck) target(s State) (Peer, bool) {
 	if len(voters) == 0 {
 		return Peer{}, false
 	}
-	l.turn++
-	return voters[l.turn%len(voters)], true
+	l.voterIndex++
+	return voters[l.voterIndex%len(voters)], true
 }
 
-// call checks the outbound direction, and learns who leads.
-func (l *leaderCheck) call(ctx context.Context, peer Peer) {
+// checkOutbound checks the outbound direction, and learns who leads.
+func (l *leaderCheck) checkOutbound(ctx context.Context, peer Peer) {
 	calling, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	answer, err := l.cfg.Echo(calling, peer.Instance, rpc.EchoRequest{Links: new(l.Faults())})
@@ -117,29 +117,29 @@ func (l *leaderCheck) call(ctx context.Context, peer Peer) {
 		why = "its outbound calls to the voters fail and no raft message reaches it (TCP), " +
 			"although gossip works (UDP)"
 	default:
-		l.inconclusive++
-		if l.inconclusive < callFailuresMin {
+		l.inconclusiveCalls++
+		if l.inconclusiveCalls < callFailuresMin {
 			return
 		}
 	}
-	l.inconclusive = 0
-	l.outbound.update(why != "", callFailuresMin, why)
+	l.inconclusiveCalls = 0
+	l.outboundFault.update(why != "", callFailuresMin, why)
 }
 
 // checkInbound checks that probes, heartbeats and log entries arrive from a leader that has just answered.
 func (l *leaderCheck) checkInbound(leader Peer) {
-	s, probes := l.cfg.State(), l.probes.Load()
+	s, probes := l.cfg.State(), l.probesReceived.Load()
 	rest := " from the leader " + leader.name() + " reach it at " + s.Address +
 		", although its own calls to the leader work"
-	l.inbound.update(probes == l.lastProbes, failuresMin, "no inbound calls"+rest)
-	l.heartbeats.update(s.Leader == "", failuresMin, "no inbound raft messages"+rest)
-	l.entries.update(s.Waiting && s.Progress == l.lastProgress, stallsMin, "no inbound raft entries"+rest)
-	l.lastProbes = probes
+	l.inboundFault.update(probes == l.lastProbeCount, failedChecksMin, "no inbound calls"+rest)
+	l.heartbeatFault.update(s.Leader == "", failedChecksMin, "no inbound raft messages"+rest)
+	l.entriesFault.update(s.Waiting && s.Progress == l.lastProgress, stalledChecksMin, "no inbound raft entries"+rest)
+	l.lastProbeCount = probes
 	l.lastProgress = s.Progress
 }
 
 func (l *leaderCheck) clearInboundFaults() {
-	l.inbound.end()
-	l.heartbeats.end()
-	l.entries.end()
+	l.inboundFault.clear()
+	l.heartbeatFault.clear()
+	l.entriesFault.clear()
 }

@@ -17,8 +17,8 @@ type Lobby struct {
 	MayBootstrap bool // false for a node that only joins
 	NoFallback   bool // ignore the discovery of older releases; for tests
 
-	tried     chan struct{}
-	triedOnce sync.Once
+	seedsTried     chan struct{}
+	seedsTriedOnce sync.Once
 
 	mu      sync.Mutex
 	peers   []Peer
@@ -26,7 +26,7 @@ type Lobby struct {
 }
 
 // New returns a Lobby that has found nobody.
-func New() *Lobby { return &Lobby{tried: make(chan struct{})} }
+func New() *Lobby { return &Lobby{seedsTried: make(chan struct{})} }
 
 // SetPeers records the live nodes of the lobby that may bootstrap a cluster, or are in one.
 func (l *Lobby) SetPeers(peers []Peer) {
@@ -49,11 +49,11 @@ func (l *Lobby) Found() []Peer {
 	return slices.Concat(l.peers, l.members)
 }
 
-// SetTried closes the channel of Tried.
-func (l *Lobby) SetTried() { l.triedOnce.Do(func() { close(l.tried) }) }
+// SetTried records that gossip has made its first attempt to reach the seeds; see [Lobby.Tried].
+func (l *Lobby) SetTried() { l.seedsTriedOnce.Do(func() { close(l.seedsTried) }) }
 
 // Tried returns a channel that is closed once gossip has reached another node, or has failed at its first seeds.
-func (l *Lobby) Tried() <-chan struct{} { return l.tried }
+func (l *Lobby) Tried() <-chan struct{} { return l.seedsTried }
 
 type contextKey struct{}
 

@@ -72,7 +72,7 @@ func (l *Link) Release(ctx context.Context, items []fsm.Release) error {
 	return err
 }
 
-// AnswerRelease gives back chains of another node. Only the leader can do this.
+// AnswerRelease commits another node's release of chains that it owned. Only the leader can do this.
 func (l *Link) AnswerRelease(ctx context.Context, peer transport.Identity, asked rpc.ReleaseRequest) (struct{}, error) {
 	if err := l.Member.Authorize(peer, asked.Node); err != nil {
 		return struct{}{}, err

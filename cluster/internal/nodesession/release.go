@@ -14,19 +14,19 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// releaseMax is how many chains are released in one call. That many fit even with the longest ids.
-const releaseMax = 2048
+// releasesPerCallMax is how many chains are released in one call. That many fit even with the longest ids.
+const releasesPerCallMax = 2048
 
 // Release implements [keeper.Session].
 func (s *Session) Release(r keeper.Release) {
-	s.outbox.add(fsm.Release{Chain: r.Chain, Token: r.Token, Failed: r.Failed, Ending: s.ending(r)})
+	s.outbox.add(fsm.Release{Chain: r.Chain, Token: r.Token, Failed: r.Failed, Ending: s.endingOf(r)})
 }
 
-func (s *Session) ending(r keeper.Release) fsm.Ending {
+func (s *Session) endingOf(r keeper.Release) fsm.Ending {
 	switch {
-	case !r.Started || s.seen.Load().FeatureLevel < feature.Unsaved:
+	case !r.Started || s.lastView.Load().FeatureLevel < feature.Unsaved:
 		return ""
-	case r.Interrupted && s.seen.Load().FeatureLevel >= feature.GiveWay:
+	case r.Interrupted && s.lastView.Load().FeatureLevel >= feature.GiveWay:
 		return fsm.EndingInterrupted
 	case !r.Finished:
 		return fsm.EndingAborted
@@ -39,7 +39,7 @@ func (s *Session) ending(r keeper.Release) fsm.Ending {
 // sendReleases sends released chains to the leader until ctx ends. It repeats each release until the
 // replicated state shows it.
 func (s *Session) sendReleases(ctx context.Context) {
-	retry := time.NewTicker(retryEvery)
+	retry := time.NewTicker(resendReleasesEvery)
 	defer retry.Stop()
 	for {
 		select {
@@ -49,50 +49,50 @@ func (s *Session) sendReleases(ctx context.Context) {
 		case <-retry.C:
 			s.outbox.markAllUnsent()
 		}
-		for list := s.outbox.take(s.isListed); len(list) > 0 && ctx.Err() == nil; list = s.outbox.take(s.isListed) {
-			asking, cancel := context.WithTimeout(ctx, askTimeout)
+		for list := s.outbox.take(s.isStillOwned); len(list) > 0 && ctx.Err() == nil; list = s.outbox.take(s.isStillOwned) {
+			asking, cancel := context.WithTimeout(ctx, leaderCallTimeout)
 			err := s.node.Release(asking, list)
 			cancel()
 			if err != nil {
 				s.log.Debug("cannot give chains back yet", "chains", len(list), "error", err)
-				wait.Sleep(ctx, askRetry)
+				wait.Sleep(ctx, callRetryDelay)
 				s.outbox.markAllUnsent()
 			}
 		}
 	}
 }
 
-// isListed reports whether the replicated state still shows the released chain as owned under the same token.
-func (s *Session) isListed(r fsm.Release) bool {
-	o := s.seen.Load().Owner(r.Chain)
+// isStillOwned reports whether the replicated state still shows the released chain as owned under the same token.
+func (s *Session) isStillOwned(r fsm.Release) bool {
+	o := s.lastView.Load().Owner(r.Chain)
 	return !o.Vacant() && o.Token == r.Token
 }
 
 // outbox holds the releases that the replicated state does not show yet.
 type outbox struct {
-	mu     sync.Mutex
-	items  map[placement.ChainID]fsm.Release
-	unsent map[placement.ChainID]fsm.Release // the subset of items to send now
-	added  chan struct{}                     // size 1
+	mu          sync.Mutex
+	unconfirmed map[placement.ChainID]fsm.Release
+	unsent      map[placement.ChainID]fsm.Release // the unconfirmed releases to send now
+	added       chan struct{}                     // size 1
 }
 
 func newOutbox() outbox {
 	return outbox{
-		items: map[placement.ChainID]fsm.Release{}, unsent: map[placement.ChainID]fsm.Release{},
+		unconfirmed: map[placement.ChainID]fsm.Release{}, unsent: map[placement.ChainID]fsm.Release{},
 		added: make(chan struct{}, 1),
 	}
 }
 
 func (o *outbox) add(r fsm.Release) {
 	o.mu.Lock()
-	if r.Token > o.items[r.Chain].Token { // an earlier call of Own may return last
-		o.items[r.Chain], o.unsent[r.Chain] = r, r
+	if r.Token > o.unconfirmed[r.Chain].Token { // keep the newest token: releases may arrive out of order
+		o.unconfirmed[r.Chain], o.unsent[r.Chain] = r, r
 	}
 	o.mu.Unlock()
 	chans.Signal(o.added)
 }
 
-// take returns releases for the next call, and drops those that are no longer listed.
+// take returns releases for the next call, and drops those that the replicated state already shows.
 func (o *outbox) take(listed func(fsm.Release) bool) []fsm.Release {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -100,8 +100,8 @@ func (o *outbox) take(listed func(fsm.Release) bool) []fsm.Release {
 	for chain, r := range o.unsent {
 		delete(o.unsent, chain)
 		if !listed(r) {
-			delete(o.items, chain)
-		} else if list = append(list, r); len(list) == releaseMax {
+			delete(o.unconfirmed, chain)
+		} else if list = append(list, r); len(list) == releasesPerCallMax {
 			break
 		}
 	}
@@ -112,5 +112,5 @@ func (o *outbox) take(listed func(fsm.Release) bool) []fsm.Release {
 func (o *outbox) markAllUnsent() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	maps.Copy(o.unsent, o.items)
+	maps.Copy(o.unsent, o.unconfirmed)
 }

@@ -28,15 +28,15 @@ type Node interface {
 	Release(context.Context, []fsm.Release) error
 }
 
-// Times of a session.
+// Intervals and timeouts of a session.
 const (
-	checkEvery     = 100 * time.Millisecond // how often Next polls Node.Describe, which signals no changes
-	renewalsPerTTL = 5                      // renewals per lease
-	askTimeout     = 5 * time.Second        // for one call to the leader
-	askRetry       = 100 * time.Millisecond // after a failed call
-	retryEvery     = time.Second            // between two attempts to release a chain
-	// chooseTimeout is how long a stopping node waits until the leader has chosen other owners.
-	chooseTimeout = 200 * time.Millisecond
+	describePollEvery   = 100 * time.Millisecond // how often Next polls Node.Describe, which signals no changes
+	renewalsPerTTL      = 5                      // renewals per lease
+	leaderCallTimeout   = 5 * time.Second        // for one call to the leader
+	callRetryDelay      = 100 * time.Millisecond // after a failed call
+	resendReleasesEvery = time.Second            // between two attempts to release a chain
+	// newOwnersTimeout is how long a stopping node waits until the leader has chosen other owners.
+	newOwnersTimeout = 200 * time.Millisecond
 )
 
 // Session implements [keeper.Session] for a node.
@@ -44,35 +44,35 @@ type Session struct {
 	// Keeper runs the service for the session.
 	Keeper *keeper.Keeper
 
-	node     Node
-	awake    func() time.Duration
-	log      hclog.Logger
-	stopping atomic.Bool
-	seen     atomic.Pointer[fsm.View] // the view behind the last answer of Next
-	outbox   outbox
+	node       Node
+	awakeClock func() time.Duration
+	log        hclog.Logger
+	stopping   atomic.Bool
+	lastView   atomic.Pointer[fsm.View] // the view from which Next made its last answer
+	outbox     outbox
 
 	renewals    chan renewal
 	renewalDone chan struct{} // size 1: the last renewal has taken effect, or was dropped
 	renewSignal chan struct{} // size 1: renew at once, because the leader is new or the service has started or ended
-	stops       chan uint64   // size 1: the index at which the leader knew of the stop, or 0
+	stopIndexes chan uint64   // size 1: the log index in the leader's answer to Stop; 0 if none came
 
 	// Only the goroutine that calls Next uses the fields below.
-	self    rpc.LeaseRequest // the node's description at the last answer
-	pending *renewal         // takes effect once the local state has reached its index
-	stopped *uint64          // received from stops
+	self           rpc.LeaseRequest // the node's description at the last answer
+	pendingRenewal *renewal         // takes effect once the local state has reached its index
+	stopIndex      *uint64          // the value from stopIndexes; nil before Stop
 }
 
 // renewal is the leader's answer to a lease request.
 type renewal struct {
 	rpc.LeaseAnswer
-	asked time.Duration // when this process began to ask
+	requestedAt time.Duration // when this process began to ask
 }
 
 // New returns a session with its keeper. clock must also run while the machine sleeps. It starts nothing.
 func New(node Node, own holder.Own, clock func() time.Duration, log hclog.Logger) *Session {
 	s := &Session{
-		node: node, awake: clock, log: log, outbox: newOutbox(), renewals: make(chan renewal),
-		renewalDone: make(chan struct{}, 1), renewSignal: make(chan struct{}, 1), stops: make(chan uint64, 1),
+		node: node, awakeClock: clock, log: log, outbox: newOutbox(), renewals: make(chan renewal),
+		renewalDone: make(chan struct{}, 1), renewSignal: make(chan struct{}, 1), stopIndexes: make(chan uint64, 1),
 	}
 	s.Keeper = keeper.New(keeper.Config{Session: s, Own: own, Clock: awake.NewWatch(clock), Logger: log, Linger: true})
 	return s
@@ -83,7 +83,7 @@ func (s *Session) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var asking sync.WaitGroup
-	asking.Go(func() { s.renew(ctx) })
+	asking.Go(func() { s.renewLoop(ctx) })
 	asking.Go(func() { s.sendReleases(ctx) })
 	err := s.Keeper.Run(ctx)
 	cancel()
@@ -94,33 +94,33 @@ func (s *Session) Run(ctx context.Context) error {
 // Next implements [keeper.Session].
 func (s *Session) Next(ctx context.Context) (keeper.Answer, error) {
 	for news := false; ; {
-		view, seen, self := s.node.View(), s.seen.Load(), s.node.Describe()
+		view, seen, self := s.node.View(), s.lastView.Load(), s.node.Describe()
 		if self.Down != s.self.Down {
 			s.self.Down = self.Down
 			s.renewNow()
 		}
 		replays := seen != nil && view.Index < seen.Index // raft is replaying its log
 		if !replays && (news || view != seen || self.Incarnation != s.self.Incarnation) {
-			return s.answer(view, self), nil
+			return s.answerKeeper(view, self), nil
 		}
 		select {
 		case <-ctx.Done():
 			return keeper.Answer{}, ctx.Err()
 		case <-view.Next():
-		case <-time.After(checkEvery):
+		case <-time.After(describePollEvery):
 		case r := <-s.renewals:
-			s.pending, news = &r, true
-		case index := <-s.stops:
-			s.stopped, news = &index, true
+			s.pendingRenewal, news = &r, true
+		case index := <-s.stopIndexes:
+			s.stopIndex, news = &index, true
 		}
 	}
 }
 
-// answer tells the keeper what has changed since the previous view. It extends the lease by the pending
+// answerKeeper tells the keeper what has changed since the previous view. It extends the lease by the pending
 // renewal only if the view is as new as the leader's was at that renewal. Otherwise a lagging node would
 // extend its hold on a chain that the leader has already taken away.
-func (s *Session) answer(view *fsm.View, self rpc.LeaseRequest) keeper.Answer {
-	old, sameProcess := s.seen.Swap(view), self.Incarnation == s.self.Incarnation
+func (s *Session) answerKeeper(view *fsm.View, self rpc.LeaseRequest) keeper.Answer {
+	old, sameProcess := s.lastView.Swap(view), self.Incarnation == s.self.Incarnation
 	s.self = self
 	if old != nil && old.Term != view.Term {
 		s.renewNow() // a new leader grants no chains to a process until it has renewed
@@ -129,20 +129,20 @@ func (s *Session) answer(view *fsm.View, self rpc.LeaseRequest) keeper.Answer {
 	a := keeper.Answer{
 		LeaseWait: view.LeaseTTL() / 2, YieldTimeout: view.Config.HandoverTimeout,
 		Unhealthy: n != nil && n.Condition(placement.ConditionService) != nil,
-		Left:      s.stopped != nil && view.Index >= *s.stopped && countOwned(view, self.Incarnation) == 0,
+		Left:      s.stopIndex != nil && view.Index >= *s.stopIndex && countOwned(view, self.Incarnation) == 0,
 	}
 	if old == nil || !sameProcess || old.Lineage != view.Lineage || !s.addChanges(&a, old, view) {
 		a.Complete = true
 		view.OwnedOn(self.Node).Ascend("", func(chain placement.ChainID, _ struct{}) bool {
-			s.add(&a, view, chain)
+			s.addChain(&a, view, chain)
 			return true
 		})
 	}
-	if r := s.pending; r != nil && view.Index >= r.Index {
+	if r := s.pendingRenewal; r != nil && view.Index >= r.Index {
 		if view.Lineage == r.Lineage {
-			a.Until = r.asked + placement.LeaseValidFor(r.TTL)
+			a.Until = r.requestedAt + placement.LeaseValidFor(r.TTL)
 		}
-		s.pending = nil
+		s.pendingRenewal = nil
 		s.renewalDone <- struct{}{}
 	}
 	return a
@@ -156,13 +156,13 @@ func (s *Session) addChanges(a *keeper.Answer, old, view *fsm.View) bool {
 	}
 	return view.ChangedSince(old.Revision, func(c fsm.Change) bool {
 		if c.Kind == fsm.ChangeChain {
-			s.add(a, view, placement.ChainID(c.ID))
+			s.addChain(a, view, placement.ChainID(c.ID))
 		}
 		return true
 	})
 }
 
-func (s *Session) add(a *keeper.Answer, view *fsm.View, chain placement.ChainID) {
+func (s *Session) addChain(a *keeper.Answer, view *fsm.View, chain placement.ChainID) {
 	if o := view.Owner(chain); !o.Vacant() && o.Node == s.self.Node && o.Incarnation == s.self.Incarnation {
 		a.Owned = append(a.Owned, keeper.Grant{Chain: chain, Token: o.Token, Yield: o.Yielding != ""})
 	} else {
@@ -187,13 +187,13 @@ func (s *Session) Stop(ctx context.Context) bool {
 	}
 	asking, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	answer, err := s.node.Renew(asking, s.request())
-	s.stops <- answer.Index
+	answer, err := s.node.Renew(asking, s.leaseRequest())
+	s.stopIndexes <- answer.Index
 	if err != nil {
 		s.log.Info("stopping, but no leader answers: trying to give back the owned chains", "error", err)
 		return true
 	}
-	choosing, cancel := context.WithTimeout(ctx, chooseTimeout)
+	choosing, cancel := context.WithTimeout(ctx, newOwnersTimeout)
 	defer cancel()
 	for view := s.node.View(); view.Index < answer.Index || !s.isYieldingAll(view); view = s.node.View() {
 		select {

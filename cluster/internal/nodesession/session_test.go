@@ -349,7 +349,7 @@ func TestStopWithoutLeader(t *testing.T) {
 				}
 				began := time.Now()
 				r.Stop(r.t.Context())
-				if took := time.Since(began); took > releaseTimeout+checkEvery {
+				if took := time.Since(began); took > releaseTimeout+describePollEvery {
 					t.Errorf("stopping took %v", took)
 				}
 				r.owns("after", 0, 0)
@@ -407,7 +407,7 @@ func withChains(t *testing.T, count int, do func(*rig)) {
 // A node that stops gives back all its chains, as long as that goes on. Naive: it gives up
 // releaseTimeout after the service has yielded, and the others are free only when the lease expires.
 func TestStopWithManyChains(t *testing.T) {
-	const count = releaseMax + 100
+	const count = releasesPerCallMax + 100
 	withChains(t, count, func(r *rig) {
 		r.slow = releaseTimeout * 3 / 4
 		r.Stop(r.t.Context())
@@ -420,17 +420,17 @@ func TestStopWithManyChains(t *testing.T) {
 // When the lease of a process with many chains ends, it gives up all at once, and gives them back
 // with few calls once there is a leader.
 func TestLeaseEndsWithManyChains(t *testing.T) {
-	const count = releaseMax + 100
+	const count = releasesPerCallMax + 100
 	withChains(t, count, func(r *rig) {
 		r.owns("with a lease", count, count)
 		r.setAway(true)
-		time.Sleep(placement.LeaseValidFor(r.Machine.View().LeaseTTL()) + checkEvery)
+		time.Sleep(placement.LeaseValidFor(r.Machine.View().LeaseTTL()) + describePollEvery)
 		r.owns("after the lease", 0, 0)
 		r.mu.Lock()
 		r.away, r.calls = false, 0
 		r.mu.Unlock()
 		time.Sleep(2 * time.Second)
-		if left := r.Machine.View().OwnedOn("a").Len(); left > 0 || r.calls > count/releaseMax+1 {
+		if left := r.Machine.View().OwnedOn("a").Len(); left > 0 || r.calls > count/releasesPerCallMax+1 {
 			t.Errorf("%d chains are not given back after %d calls", left, r.calls)
 		}
 	})

@@ -8,8 +8,9 @@ import (
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
-// Answer is the answer to a pledge request. A member adds the voters of its cluster, since gossip may not know the
-// nodes that are down. So one answer is enough to join, even if that member never answers again.
+// Answer is the answer to a pledge request. A member also lists its cluster's voters, which gossip may not
+// know if they are down. The new node can then join through a voter, even if this member never answers
+// again.
 type Answer struct {
 	rpc.PledgeAnswer
 	Voters []lobby.Peer `json:"voters,omitempty"`

@@ -17,9 +17,9 @@ const identifyTimeout = time.Second
 
 // Alerts of TLS (RFC 8446, section 6).
 const (
-	alertExpired   tls.AlertError = 45
-	alertUnknownCA tls.AlertError = 48
-	alertRequired  tls.AlertError = 116 // a client sends no certificate from a CA that the server does not list
+	alertExpired      tls.AlertError = 45
+	alertUnknownCA    tls.AlertError = 48
+	alertCertRequired tls.AlertError = 116 // a client sends no certificate from a CA that the server does not list
 )
 
 // OfRefusal classifies an error with which a peer has refused this node. It returns false for any other error.
@@ -71,15 +71,15 @@ func OfFailure(ctx context.Context, network transport.Network, addr string, ownT
 	case protocol == transport.ProtocolNodeTLS && !ownTLS:
 		return Result{Code: TLSMissing}
 	case transport.CertificateRejected(err):
-		return ofCertificate(err)
+		return classifyCertificateError(err)
 	case errors.Is(err, context.DeadlineExceeded):
 		return Result{NoAnswer, "timed out"}
 	}
 	return Result{NoAnswer, err.Error()}
 }
 
-// ofCertificate explains why one end has rejected the certificate of the other.
-func ofCertificate(err error) Result {
+// classifyCertificateError explains why one end has rejected the certificate of the other.
+func classifyCertificateError(err error) Result {
 	if name, ok := errors.AsType[x509.HostnameError](err); ok {
 		return Result{OtherCluster, "its certificate lacks the name " + name.Host}
 	}
@@ -93,7 +93,7 @@ func ofCertificate(err error) Result {
 		switch op.Err.Error() { // crypto/tls does not export the type of a received alert
 		case alertExpired.Error():
 			return Result{Expired, "this node's certificate or its CA"}
-		case alertUnknownCA.Error(), alertRequired.Error():
+		case alertUnknownCA.Error(), alertCertRequired.Error():
 			return Result{OtherCA, "the seed does not trust this node's certificate"}
 		}
 	}

@@ -33,7 +33,7 @@ const (
 // Result is what a seed has answered.
 type Result struct {
 	Code   Code
-	Detail string // the words of the other node, or of the system; may be ""
+	Detail string // the error text from the seed or the operating system; may be ""
 }
 
 // Transient reports whether the answer is normal while a cluster starts.

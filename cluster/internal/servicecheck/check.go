@@ -24,7 +24,7 @@ const Timeout = 1500 * time.Millisecond
 
 // Limits of a check.
 const (
-	pathMax        = limits.CheckPathBytes
+	pathBytesMax   = limits.CheckPathBytes
 	headerBytesMax = 64 << 10
 )
 
@@ -35,8 +35,8 @@ func Validate(address, check string) error {
 	case check == TCP:
 	case err != nil || check[0] != '/' || strings.ContainsFunc(check, func(r rune) bool { return r <= ' ' || r > '~' || r == '#' }):
 		return fmt.Errorf("%.80q is neither tcp nor the path of a URL, such as /healthz", check)
-	case len(check) > pathMax:
-		return fmt.Errorf("the path has %d bytes, at most %d are allowed", len(check), pathMax)
+	case len(check) > pathBytesMax:
+		return fmt.Errorf("the path has %d bytes, at most %d are allowed", len(check), pathBytesMax)
 	}
 	if address == "" {
 		return errors.New("requires service-addr, the address that is checked")
@@ -52,7 +52,7 @@ func Validate(address, check string) error {
 	return nil
 }
 
-// Loopback reports whether an address means, on any machine, that machine itself. It asks no name server.
+// Loopback reports whether an address has a loopback IP or a localhost name. It makes no DNS lookup.
 func Loopback(address string) bool {
 	_, hostPort := splitScheme(address)
 	host, _, err := net.SplitHostPort(hostPort)
@@ -84,7 +84,7 @@ func Run(ctx context.Context, dial Dial, address, check string) (failure string)
 	if check == TCP {
 		return ""
 	}
-	status, err := get(ctx, conn, scheme+"://"+hostPort+check)
+	status, err := getStatus(ctx, conn, scheme+"://"+hostPort+check)
 	switch {
 	case err != nil:
 		return describeError(ctx, err, "no answer")
@@ -96,8 +96,8 @@ func Run(ctx context.Context, dial Dial, address, check string) (failure string)
 	return fmt.Sprintf("status %d", status)
 }
 
-// get returns the status of a GET request over conn.
-func get(ctx context.Context, conn net.Conn, target string) (status int, err error) {
+// getStatus returns the status of a GET request over conn.
+func getStatus(ctx context.Context, conn net.Conn, target string) (status int, err error) {
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, target, http.NoBody)
 	if err != nil {
 		return 0, err
@@ -106,7 +106,8 @@ func get(ctx context.Context, conn net.Conn, target string) (status int, err err
 	web := http.Transport{
 		DialContext:       func(context.Context, string, string) (net.Conn, error) { return conn, nil },
 		DisableKeepAlives: true, MaxResponseHeaderBytes: headerBytesMax,
-		// Nodes do not know the authority of the service. They send no secret, and read only the status.
+		// Skip verification, because nodes do not know the service's CA. That is acceptable: a check sends no
+		// secret, and reads only the status.
 		TLSClientConfig: &tls.Config{InsecureSkipVerify: true},
 	}
 	resp, err := web.RoundTrip(r)

@@ -11,11 +11,11 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// Times of a sender.
+// Intervals and timeouts of a sender.
 const (
-	sendEvery   = 500 * time.Millisecond // between requests that carry progress, or are empty keep-alives
-	sendTimeout = 2 * time.Second
-	sendRetry   = 50 * time.Millisecond // doubles up to sendEvery
+	sendEvery      = 500 * time.Millisecond // between requests that carry progress, or are empty keep-alives
+	sendTimeout    = 2 * time.Second
+	sendRetryDelay = 50 * time.Millisecond // doubles up to sendEvery
 )
 
 // Config is what a [Sender] needs. All fields are required.
@@ -28,26 +28,27 @@ type Config struct {
 	Logger        hclog.Logger
 }
 
-// Sender sends the status reports of this node's replicas to the leader. It sends changes that the leader
-// may act on at once, and mere progress twice a second. A node without replicas sends nothing.
+// Sender sends the status reports of this node's replicas to the leader. Urgent changes, which may need the
+// leader to act, are sent immediately. Other changes, such as a growing offset, are sent twice a second. A
+// node without replicas sends nothing.
 type Sender struct {
 	cfg  Config
 	wake chan struct{} // size 1: an urgent change is waiting
 
-	mu     sync.Mutex
-	copies map[placement.ChainID]*placement.Standing
+	mu      sync.Mutex
+	reports map[placement.ChainID]*placement.Standing
 	// The chains whose latest report is unsent. A chain is in at most one of the two sets.
-	urgent, progress map[placement.ChainID]struct{}
+	urgentChains, progressChains map[placement.ChainID]struct{}
 
 	// Only the goroutine of Run uses the fields below.
-	number, answered uint64 // of the last request, and of the last one that the leader has stored
+	lastSent, lastAnswered uint64 // values of Request.Number
 }
 
 // NewSender returns a sender without reports. It starts nothing.
 func NewSender(cfg Config) *Sender {
 	return &Sender{
-		cfg: cfg, wake: make(chan struct{}, 1), copies: map[placement.ChainID]*placement.Standing{},
-		urgent: map[placement.ChainID]struct{}{}, progress: map[placement.ChainID]struct{}{},
+		cfg: cfg, wake: make(chan struct{}, 1), reports: map[placement.ChainID]*placement.Standing{},
+		urgentChains: map[placement.ChainID]struct{}{}, progressChains: map[placement.ChainID]struct{}{},
 	}
 }
 
@@ -55,29 +56,29 @@ func NewSender(cfg Config) *Sender {
 func (s *Sender) Tell(chain placement.ChainID, standing *placement.Standing) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	old := s.copies[chain]
-	if s.copies[chain] = standing; standing == nil {
-		delete(s.copies, chain)
+	old := s.reports[chain]
+	if s.reports[chain] = standing; standing == nil {
+		delete(s.reports, chain)
 	}
-	if _, urgent := s.urgent[chain]; isUrgentChange(old, standing) {
+	if _, urgent := s.urgentChains[chain]; isUrgentChange(old, standing) {
 		s.markUrgent(chain)
 		chans.Signal(s.wake)
 	} else if !urgent && !isUnchanged(old, standing) {
-		s.progress[chain] = struct{}{}
+		s.progressChains[chain] = struct{}{}
 	}
 }
 
 // markUrgent makes a chain part of the next request. The caller holds the lock.
 func (s *Sender) markUrgent(chain placement.ChainID) {
-	s.urgent[chain] = struct{}{}
-	delete(s.progress, chain)
+	s.urgentChains[chain] = struct{}{}
+	delete(s.progressChains, chain)
 }
 
 // Run sends until ctx ends.
 func (s *Sender) Run(ctx context.Context) error {
 	tick := time.NewTicker(sendEvery)
 	defer tick.Stop()
-	for pause := sendRetry; ctx.Err() == nil; {
+	for pause := sendRetryDelay; ctx.Err() == nil; {
 		changed, wake, next := s.cfg.LeaderChanged(), s.wake, tick.C
 		if s.isIdle() {
 			changed, next = nil, nil
@@ -85,12 +86,12 @@ func (s *Sender) Run(ctx context.Context) error {
 			s.cfg.Logger.Debug("cannot send standings to the leader yet", "error", err)
 			wake, next, pause = nil, time.After(pause), min(2*pause, sendEvery)
 		} else {
-			pause = sendRetry
+			pause = sendRetryDelay
 		}
 		select {
 		case <-ctx.Done():
 		case <-changed:
-			pause = sendRetry
+			pause = sendRetryDelay
 		case <-wake:
 		case <-next:
 			s.markProgressUrgent()
@@ -102,18 +103,18 @@ func (s *Sender) Run(ctx context.Context) error {
 func (s *Sender) isIdle() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return len(s.copies)+len(s.urgent) == 0
+	return len(s.reports)+len(s.urgentChains) == 0
 }
 
 func (s *Sender) markProgressUrgent() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for chain := range s.progress {
+	for chain := range s.progressChains {
 		s.markUrgent(chain)
 	}
 }
 
-// flush sends all urgent reports, in at least one request. It does not wait for a leader that has been replaced.
+// flush sends all urgent reports, in at least one request. It cancels the call if the leader changes.
 func (s *Sender) flush(ctx context.Context, leaderChanged <-chan struct{}) error {
 	var watching sync.WaitGroup
 	defer watching.Wait()
@@ -127,28 +128,28 @@ func (s *Sender) flush(ctx context.Context, leaderChanged <-chan struct{}) error
 		}
 	})
 	for more := true; more; {
-		s.number++
-		r := Request{Node: s.cfg.Node, Incarnation: s.cfg.Incarnation(), Number: s.number, After: s.answered}
-		r.Copies, more = s.take(r.After == 0)
+		s.lastSent++
+		r := Request{Node: s.cfg.Node, Incarnation: s.cfg.Incarnation(), Number: s.lastSent, After: s.lastAnswered}
+		r.Copies, more = s.takeUrgent(r.After == 0)
 		asking, stop := context.WithTimeout(ctx, sendTimeout)
 		answer, err := s.cfg.Send(asking, r)
 		stop()
 		switch {
 		case err != nil:
-			s.putBack(r.Copies)
+			s.requeue(r.Copies)
 			return err
 		case answer.Missed:
-			s.answered, more = 0, true
+			s.lastAnswered, more = 0, true
 		default:
-			s.answered = r.Number
+			s.lastAnswered = r.Number
 		}
 	}
 	return nil
 }
 
-// take dequeues the urgent reports for one request, and reports whether more are left. If all is set, it
+// takeUrgent dequeues the urgent reports for one request, and reports whether more are left. If all is set, it
 // first marks every report as urgent.
-func (s *Sender) take(all bool) (list []record, more bool) {
+func (s *Sender) takeUrgent(all bool) (list []record, more bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	select {
@@ -156,23 +157,23 @@ func (s *Sender) take(all bool) (list []record, more bool) {
 	default:
 	}
 	if all {
-		for chain := range s.copies {
+		for chain := range s.reports {
 			s.markUrgent(chain)
 		}
 	}
 	bytes := 0
-	for chain := range s.urgent {
-		if bytes > requestBytes {
+	for chain := range s.urgentChains {
+		if bytes > requestBytesMax {
 			break
 		}
-		r := recordOf(chain, s.copies[chain])
-		list, bytes = append(list, r), bytes+r.bytes()
-		delete(s.urgent, chain)
+		r := recordOf(chain, s.reports[chain])
+		list, bytes = append(list, r), bytes+r.encodedBytesMax()
+		delete(s.urgentChains, chain)
 	}
-	return list, len(s.urgent) > 0
+	return list, len(s.urgentChains) > 0
 }
 
-func (s *Sender) putBack(list []record) {
+func (s *Sender) requeue(list []record) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i := range list {

@@ -17,9 +17,9 @@ type Table struct {
 // processReports holds the reports from one process of a node.
 type processReports struct {
 	incarnation placement.Incarnation
-	number      uint64         // of its last request
+	lastRequest uint64         // the highest Request.Number stored
 	heardAt     placement.Time // when the last request arrived
-	copies      map[placement.ChainID]*placement.Standing
+	reports     map[placement.ChainID]*placement.Standing
 }
 
 // Hear stores the reports of a request. hasNews says whether they have changed in a way that the leader
@@ -33,29 +33,29 @@ func (t *Table) Hear(v *placement.View, now placement.Time, r Request) (_ Answer
 	p := t.nodes[r.Node]
 	known := p != nil && p.incarnation == r.Incarnation
 	switch {
-	case known && r.Number <= p.number:
+	case known && r.Number <= p.lastRequest:
 		return Answer{}, false, nil // a newer request has arrived, so nobody waits for the answer
 	case r.After == 0:
 		if t.nodes == nil {
 			t.nodes = map[placement.NodeID]*processReports{}
 		}
 		maps.DeleteFunc(t.nodes, func(id placement.NodeID, _ *processReports) bool { return v.Node(id) == nil })
-		p = &processReports{incarnation: r.Incarnation, copies: map[placement.ChainID]*placement.Standing{}}
+		p = &processReports{incarnation: r.Incarnation, reports: map[placement.ChainID]*placement.Standing{}}
 		t.nodes[r.Node] = p
-	case !known || p.number < r.After:
+	case !known || p.lastRequest < r.After:
 		return Answer{Missed: true}, false, nil
 	}
 	hasNews = now.Sub(p.heardAt) > placement.LagSmall // the node's reports were stale, and are fresh again
-	p.number, p.heardAt = r.Number, now
+	p.lastRequest, p.heardAt = r.Number, now
 	for i := range r.Copies {
 		c := &r.Copies[i]
 		if c.ID == "" {
-			delete(p.copies, c.Chain)
+			delete(p.reports, c.Chain)
 			continue
 		}
-		s := c.standing()
-		hasNews = hasNews || isUrgentChange(p.copies[c.Chain], s)
-		p.copies[c.Chain] = s
+		s := c.toReport()
+		hasNews = hasNews || isUrgentChange(p.reports[c.Chain], s)
+		p.reports[c.Chain] = s
 	}
 	return Answer{}, hasNews, nil
 }
@@ -78,7 +78,7 @@ func (t *Table) In(v *placement.View) placement.Standings {
 		if n == nil || r == nil || p == nil || p.incarnation != n.Incarnation {
 			return nil
 		}
-		stored := p.copies[chain]
+		stored := p.reports[chain]
 		if stored == nil || stored.ID != r.ID {
 			return nil
 		}

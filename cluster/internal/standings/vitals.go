@@ -6,8 +6,8 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// vitalsBytes bounds the JSON size of a vitalsRecord without its Warning, plus that of record.Unproven.
-const vitalsBytes = 280
+// vitalsBytesMax bounds the JSON size of a vitalsRecord without its Warning, plus that of record.Unproven.
+const vitalsBytesMax = 280
 
 // vitalsRecord is [placement.Vitals] on the wire. Older leaders ignore it.
 type vitalsRecord struct {

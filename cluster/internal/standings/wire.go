@@ -56,9 +56,9 @@ type lagRecord struct {
 
 // Limits of a request. Encoded, it stays below rpc.CallBytesMax.
 const (
-	requestBytes = 256 << 10
-	errorMax     = 256 // bytes
-	nodesMax     = 64  // in a list; no chain has more members
+	requestBytesMax = 256 << 10
+	errorMax        = 256 // bytes
+	listedNodesMax  = 64  // per list in a report; no chain has more members
 )
 
 // recordOf converts a status report, which may be nil, to its wire form, truncated to the limits. An
@@ -69,7 +69,7 @@ func recordOf(chain placement.ChainID, s *placement.Standing) record {
 	}
 	r := record{
 		Chain: chain, ID: s.ID, Address: s.Address, Sealed: s.Sealed, Error: s.Error, Leads: s.Leads, Serving: s.Serving,
-		Detached: s.Detached[:min(len(s.Detached), nodesMax)], DetachedAt: s.DetachedAt,
+		Detached: s.Detached[:min(len(s.Detached), listedNodesMax)], DetachedAt: s.DetachedAt,
 		Checked: s.Checked, SetsAside: s.SetsAside, Renewing: s.Renewing, Unwritten: s.Unwritten,
 	}
 	if err := placement.CheckText("address", s.Address); err != nil {
@@ -86,13 +86,13 @@ func recordOf(chain placement.ChainID, s *placement.Standing) record {
 	}
 	r.Vitals = vitalsRecord(s.Vitals)
 	r.Vitals.Warning = placement.CleanWhy(s.Vitals.Warning)
-	for _, l := range s.Lags[:min(len(s.Lags), nodesMax)] {
+	for _, l := range s.Lags[:min(len(s.Lags), listedNodesMax)] {
 		r.Lags = append(r.Lags, lagRecord(l))
 	}
 	return r
 }
 
-func (r *record) standing() *placement.Standing {
+func (r *record) toReport() *placement.Standing {
 	s := &placement.Standing{
 		ID: r.ID, Address: r.Address, Sealed: r.Sealed, Error: r.Error, Leads: r.Leads, Serving: r.Serving,
 		Detached: r.Detached, DetachedAt: r.DetachedAt, Checked: r.Checked, SetsAside: r.SetsAside,
@@ -111,10 +111,11 @@ func (r *record) standing() *placement.Standing {
 	return s
 }
 
-// bytes returns a bound of the size of r in JSON, where a byte of free text may take six.
-func (r *record) bytes() int {
+// encodedBytesMax returns an upper bound of the record's size in JSON. Escaping can turn one byte of free
+// text into six.
+func (r *record) encodedBytesMax() int {
 	size := 353 + len(r.Chain) + len(r.ID) + 6*(len(r.Address)+len(r.Error))
-	size += vitalsBytes + 6*len(r.Vitals.Warning)
+	size += vitalsBytesMax + 6*len(r.Vitals.Warning)
 	for _, l := range r.Lags {
 		size += 72 + len(l.Node)
 	}

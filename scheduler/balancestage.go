@@ -16,21 +16,21 @@ func (p *pass) balanceStage() {
 		p.evictFromNodes(newSourceNodes(p))
 		return
 	}
-	p.wakeAfterRounds()
-	p.followOpenMoves()
+	p.wakeAfterEvictionRounds()
+	p.moveColocatedWithOpenMoves()
 	p.moveToLargerNode()
 	sources := newSourceNodes(p)
 	p.makeRoomToSpread(sources)
-	p.searched |= toLargerNode | spreading
-	if p.evictFromNodes(sources) && len(p.decided) == 0 && p.index.moveOpen.Len() == 0 && !p.deferredMove &&
+	p.searchedKinds |= toLargerNode | spreadingCopies
+	if p.evictFromNodes(sources) && len(p.decidedChains) == 0 && p.index.openMoveQueue.Len() == 0 && !p.hasDeferredMove &&
 		p.equalShareDeltas() == nil {
-		p.swap()
-		p.searched |= swapping
+		p.swapCopies()
+		p.searchedKinds |= swapping
 	}
 }
 
-// evictFromNodes evicts copies from the source nodes. After each eviction, it continues with the node that is most
-// urgent then. It returns false if it has left work for the next pass, or for hand-overs.
+// evictFromNodes evicts copies one at a time, each from the node that most urgently needs to give one up. It
+// returns false if work remains for the next pass, or for hand-overs.
 func (p *pass) evictFromNodes(sources *sourceNodes) (complete bool) {
 	complete = true
 	waiting := false
@@ -42,13 +42,13 @@ func (p *pass) evictFromNodes(sources *sourceNodes) (complete bool) {
 			waiting = waiting || sources.hasUrgentMove(node)
 			continue
 		}
-		if p.roomHeld[node] || waiting && !sources.hasUrgentMove(node) {
+		if p.roomReservedOn[node] || waiting && !sources.hasUrgentMove(node) {
 			continue // a move for even load could take the room that a more important move is waiting for
 		}
 		if p.handOversHelp(node) {
 			complete = false
 			if !p.usesAverages() {
-				continue // no copy would pass [ruling.precedesHandOvers]
+				continue // no copy would pass [ruling.mayPrecedeHandOvers]
 			}
 		}
 		if !p.evictFromNode(sources, node, copies) {
@@ -69,10 +69,10 @@ func (p *pass) handOversHelp(node placement.NodeID) bool {
 			if p.Down.On(p.view.Node(id)) {
 				return -1
 			}
-			return p.reserved.Load(id)
+			return p.reservations.Load(id)
 		})
 	}
-	return p.ownerBalancer.helps(node)
+	return p.ownerBalancer.handOverHelps(node)
 }
 
 // evictFromNode evicts the first of a node's copies that passes the rule. The copies are sorted by gain, highest
@@ -82,48 +82,48 @@ func (p *pass) evictFromNode(sources *sourceNodes, node placement.NodeID, copies
 	more = true
 	var returning *placement.Chain
 	for id, class := range copies {
-		if sources.isExhausted() {
+		if sources.hasReachedLimit() {
 			more = false
 			break
 		}
-		sources.last = nodeCopy{node, id}
-		sources.examined++
+		sources.lastExamined = nodeCopy{node, id}
+		sources.examinedCount++
 		c := p.view.Chain(id)
-		if p.decided[id] || !p.isNextVictim(sources, c, class, node) {
+		if p.decidedChains[id] || !p.isNextVictim(sources, c, class, node) {
 			continue
 		}
-		r := p.rule(proposal{kind: evicting, chain: c})
-		if r.isReturn && r.isAllowedAfterWait() {
+		r := p.rule(proposal{kind: evictingWorst, chain: c})
+		if r.returnsToOldNode && r.isAllowedAfterWait() {
 			returning = cmp.Or(returning, c)
 		} else {
 			r.evict()
 		}
-		if r.failed == GateEvictShare && r.to == "" {
+		if r.failedCheck == GateEvictShare && r.to == "" {
 			break // the node has used up its evict_share; copies with higher-priority goals were tried first
 		}
-		if p.decided[id] {
+		if p.decidedChains[id] {
 			p.moveColocated(c, node)
 			return true
 		}
 	}
 	if returning != nil && !p.isPlanFull() {
-		r := p.rule(proposal{kind: evicting, chain: returning})
+		r := p.rule(proposal{kind: evictingWorst, chain: returning})
 		r.evict()
 	}
 	return more
 }
 
-// isExhausted reports whether the pass may examine no more copies. If so, it saves the position in the cursor of
+// hasReachedLimit reports whether the pass may examine no more copies. If so, it saves the position in the cursor of
 // the next pass.
-func (sources *sourceNodes) isExhausted() bool {
+func (sources *sourceNodes) hasReachedLimit() bool {
 	p, all := sources.p, 0
-	if p.Work > 0 && (sources.examined >= p.Work || p.isOutOfTime(sources.examined)) {
+	if p.Work > 0 && (sources.examinedCount >= p.Work || p.isOutOfTime(sources.examinedCount)) {
 		all = sources.countCopies()
 	}
-	if !p.mustStop("", sources.examined, all) {
+	if !p.mustStop("", sources.examinedCount, all) {
 		return false
 	}
-	p.plan.Next.BalanceNode, p.plan.Next.Balance = sources.last.node, sources.last.chain
+	p.plan.Next.BalanceNode, p.plan.Next.Balance = sources.lastExamined.node, sources.lastExamined.chain
 	return true
 }
 
@@ -133,9 +133,9 @@ func (p *pass) isNextVictim(sources *sourceNodes, c *placement.Chain, class *Cla
 	if !sources.order.MayLeave(class, node, c) {
 		return false
 	}
-	p.wakeTimers(c) // the end of a backoff or return ban may change which copy is the worst
+	p.wakeAfterBackoffsAndBans(c) // the end of a backoff or return ban may change which copy is the worst
 	if p.deferUntil(p.view.CoolingUntil(c)) {
-		p.deferredMove = true
+		p.hasDeferredMove = true
 		return false
 	}
 	if len(c.Holders) == 1 {
@@ -144,9 +144,9 @@ func (p *pass) isNextVictim(sources *sourceNodes, c *placement.Chain, class *Cla
 	if p.goals != nil && !p.hasTarget(c, node) {
 		return false
 	}
-	if p.goals == nil && !p.belowFloor(c, p.score(c, node)) {
-		return false // without asking about the other copies
+	if p.goals == nil && !p.isBelowFloor(c, p.score(c, node)) {
+		return false // avoid scoring the chain's other copies
 	}
-	victim, _ := p.victim(c)
+	victim, _ := p.pickVictim(c)
 	return victim == node
 }

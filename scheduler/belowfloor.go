@@ -8,9 +8,11 @@ import (
 )
 
 // BelowFloor calls visit for each copy that scores below the floor, until visit returns false. With the built-in
-// scorer, that includes the copies on unfit nodes for which there is no better one. It leaves out copies that
-// must move anyway, as in a drain, and those on nodes in maintenance. It takes time in proportion to the number
-// of copies. It serves the status of a node; other programs read that through the API.
+// scorer, that includes copies on nodes of low fitness even if no node is better. Copies that must move anyway, as
+// in a drain, and copies on nodes in maintenance are skipped.
+//
+// The running time is linear in the number of copies. Nodes call BelowFloor to build the status; other programs
+// should read the status through the API.
 func BelowFloor(in Input, visit func(scoring.LowCopy) bool) {
 	if in.Scorer == nil {
 		return
@@ -21,7 +23,7 @@ func BelowFloor(in Input, visit func(scoring.LowCopy) bool) {
 	}
 	in.View.Pools.Ascend("", func(id placement.PoolID, pool *placement.Pool) bool {
 		if more && pool.Policy().Scored {
-			more = project(&in, id, in.poolTelemetry(id)).newPass(in, false).visitBelowFloor(visit)
+			more = projectPool(&in, id, in.poolTelemetry(id)).newPass(in, false).visitBelowFloor(visit)
 		}
 		return more
 	})
@@ -32,20 +34,20 @@ func (p *pass) visitBelowFloor(visit func(scoring.LowCopy) bool) (more bool) {
 	more = true
 	filter := p.withoutBudgets()
 	p.view.Chains.Ascend("", func(id ChainID, c *placement.Chain) bool {
-		if p.pool == nil && unlessPooled(c) == nil {
+		if p.pool == nil && nilIfPooled(c) == nil {
 			return true
 		}
 		waits := ""
 		for i := 0; i < len(c.Holders) && more; i++ {
 			h := &c.Holders[i]
-			score := p.lowScore(c, h, filter)
-			if !p.belowFloor(c, score) || p.view.Node(h.Node).Absent() || p.mustDrain(h) || p.mustLeave(c, h) {
+			score := p.scoreIfBelowFloor(c, h, filter)
+			if !p.isBelowFloor(c, score) || p.view.Node(h.Node).Absent() || p.mustDrain(h) || p.mustLeave(c, h) {
 				continue
 			}
 			if waits == "" { // the worst copy moves first, so all copies of the chain share its reason to wait
-				r := p.rule(proposal{kind: evicting, chain: c})
-				r.diagnose()
-				waits = waitReason(r.failed)
+				r := p.rule(proposal{kind: evictingWorst, chain: c})
+				r.diagnoseFailure()
+				waits = waitReason(r.failedCheck)
 			}
 			floor := p.view.Config.FloorFor(c.Spec)
 			more = visit(scoring.LowCopy{Chain: id, Node: h.Node, Score: score, Floor: floor, Waits: waits})
@@ -67,13 +69,13 @@ func (p *pass) withoutBudgets() *pass {
 	return newPass(in, p.index)
 }
 
-// lowScore returns [pass.shownScore] of a live copy if that is below the floor. Otherwise it may return NoScore,
-// which is much faster. filter is [pass.withoutBudgets].
-func (p *pass) lowScore(c *placement.Chain, h *placement.Holder, filter *pass) placement.Score {
+// scoreIfBelowFloor returns the [pass.shownScore] of a live copy that is below the floor. For any other copy it may
+// save time by returning NoScore. The filter argument is the result of [pass.withoutBudgets].
+func (p *pass) scoreIfBelowFloor(c *placement.Chain, h *placement.Holder, filter *pass) placement.Score {
 	if !p.view.Live(c, h) {
 		return placement.NoScore
 	}
-	if filter != nil && filter.goals != nil && !p.belowFloor(c, p.absoluteScore(c, h.Node)) {
+	if filter != nil && filter.goals != nil && !p.isBelowFloor(c, p.absoluteScore(c, h.Node)) {
 		class := ClassOf(p.view, c, h)
 		if !filter.scores.Movable(&class, h.Node) || !filter.goals.MayLeave(&class, h.Node, c) {
 			return placement.NoScore

@@ -6,16 +6,16 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// byName lets a [Simple] choose among the workers of a pool by their names.
-type byName struct {
+// workerNameScorer lets a [Simple] choose among the workers of a pool by their names.
+type workerNameScorer struct {
 	Simple
 	view     *placement.View
 	sessions map[NodeID][]NodeID // the sessions of each worker name; workers may share a name
 }
 
-// withNames wraps the scorer in [byName] if the view shows a pool with workers. Otherwise it returns the scorer
-// unchanged.
-func withNames(s Simple, view *placement.View) Simple {
+// withWorkerNames wraps the scorer in [workerNameScorer] if the view shows a pool with workers. Otherwise it
+// returns the scorer unchanged.
+func withWorkerNames(s Simple, view *placement.View) Simple {
 	var sessions map[NodeID][]NodeID
 	view.Nodes.Ascend("", func(id NodeID, n *placement.Node) bool {
 		if _, _, isWorker := placement.ParseWorkerNode(id); !isWorker {
@@ -32,12 +32,12 @@ func withNames(s Simple, view *placement.View) Simple {
 	if sessions == nil {
 		return s
 	}
-	return byName{s, view, sessions}
+	return workerNameScorer{s, view, sessions}
 }
 
 // BestAlternative translates between sessions and worker names. It excludes a name if all sessions with that name
 // are excluded. If the scorer answers with a name, it returns a session with that name.
-func (s byName) BestAlternative(chain ChainID, exclude []NodeID) (NodeID, float64, bool) {
+func (s workerNameScorer) BestAlternative(chain ChainID, exclude []NodeID) (NodeID, float64, bool) {
 	excluded := make(map[NodeID]bool, len(exclude))
 	for _, id := range exclude {
 		excluded[id] = true

@@ -2,8 +2,7 @@ package scheduler
 
 import "github.com/holdfast-cluster/holdfast/placement"
 
-// Names of the conditions that stages check in order. The first one that fails ends the
-// stage for the chain.
+// Names of the checks that the planner's stages run on a chain. A stage skips the chain at the first failed check.
 const (
 	GateRestoreGuard       = "restore-guard"
 	GateFreeze             = "freeze"
@@ -47,19 +46,20 @@ type Gate struct {
 	Text  string // what was found, in words
 }
 
-// checkText describes a check in words; see [Gate]. The field change says what would make the check pass.
-type checkText struct{ text, value, limit, change string }
+// checkText describes a check in words; see [Gate]. The remedy says what would make the check pass.
+type checkText struct{ text, value, limit, remedy string }
 
-// trace records the checked checks for an explanation.
-type trace struct {
-	node   placement.NodeID // consider only this victim or target; "" = all nodes
-	cause  placement.Cause  // the cause of the current stage
-	checks []Gate
-	failed []checkText // descriptions of failed checks
-	done   bool        // the pass would end here
+// checkTrace records the checks that a pass has run, for an explanation.
+type checkTrace struct {
+	onlyNode    placement.NodeID // consider only this victim or target; "" = all nodes
+	cause       placement.Cause  // the cause of the current stage
+	checks      []Gate
+	failedTexts []checkText // descriptions of failed checks
+	done        bool        // the remaining stages would not run
 }
 
-// check returns pass unchanged. In an explanation, it also calls describe and records the check.
+// check returns the given result of a check unchanged. During an explanation, it also records the check and its
+// description.
 func (p *pass) check(name string, pass bool, describe func() checkText) bool {
 	if p.trace == nil {
 		return pass
@@ -69,16 +69,16 @@ func (p *pass) check(name string, pass bool, describe func() checkText) bool {
 		Name: name, Cause: p.trace.cause, Pass: pass, Value: desc.value, Limit: desc.limit, Text: desc.text,
 	})
 	if !pass {
-		p.trace.failed = append(p.trace.failed, desc)
+		p.trace.failedTexts = append(p.trace.failedTexts, desc)
 	}
 	return pass
 }
 
-// ignores reports whether to skip a node because the pass explains one other node. If the explained node is a
-// holder, the other holders are skipped. Otherwise the other possible targets are.
-func (p *pass) ignores(c *placement.Chain, node placement.NodeID) bool {
-	if p.trace == nil || p.trace.node == "" || p.trace.node == node {
+// skipsNode reports whether to skip a node because the pass is explaining a different node. If the explained node
+// is a holder, all other holders are skipped. If it is not, all other possible targets are skipped.
+func (p *pass) skipsNode(c *placement.Chain, node placement.NodeID) bool {
+	if p.trace == nil || p.trace.onlyNode == "" || p.trace.onlyNode == node {
 		return false
 	}
-	return (c.Holder(p.trace.node) != nil) == (c.Holder(node) != nil)
+	return (c.Holder(p.trace.onlyNode) != nil) == (c.Holder(node) != nil)
 }

@@ -14,8 +14,8 @@ import (
 // The functions of this file say in words what a check has found. The texts are for the
 // person on call: they name the nodes, the numbers and the setting, and may name a command.
 
-// timeUntil formats the time until t. It rounds up to a second, because "0s left" explains nothing. From
-// an hour on it rounds to the nearest minute, as "holdfast chain show" does with the same cooldown.
+// timeUntil formats the time until t. It rounds up to a second, to avoid printing "0s left". Durations of an hour
+// or more are rounded to the nearest minute, to match "holdfast chain show".
 func (p *pass) timeUntil(t placement.Time) string {
 	left := max(t.Sub(p.Now), 0)
 	if left >= time.Hour {
@@ -27,16 +27,16 @@ func (p *pass) timeUntil(t placement.Time) string {
 // briefDuration formats a duration without trailing zeros: 2h instead of 2h0m0s.
 func briefDuration(d time.Duration) string { return units.FormatDurationExact(d) }
 
-// rounded formats a score with at most three decimals.
-func rounded(s placement.Score) string {
+// formatScore formats a score with at most three decimals.
+func formatScore(s placement.Score) string {
 	return strconv.FormatFloat(math.Round(1000*s.Float())/1000, 'f', -1, 64)
 }
 
-// roundedDown is like rounded, but rounds down, so that a score below the floor never prints as the floor.
-func roundedDown(s placement.Score) string { return rounded(s - s%1000) }
+// formatScoreDown is like formatScore, but rounds down, so that a score below the floor never prints as the floor.
+func formatScoreDown(s placement.Score) string { return formatScore(s - s%1000) }
 
-// copiesAre returns "1 of 3 copies is" or "2 of 3 copies are".
-func copiesAre(n, all int) string {
+// copyCountText returns "1 of 3 copies is" or "2 of 3 copies are".
+func copyCountText(n, all int) string {
 	if n == 1 {
 		return fmt.Sprintf("1 of %d copies is", all)
 	}
@@ -63,7 +63,7 @@ func (p *pass) purposeText(c *placement.Chain, cause placement.Cause) string {
 	switch cause {
 	case placement.CauseRepair:
 		if missing := p.view.Missing(c); missing > 0 {
-			return fmt.Sprintf("%s missing, but ", copiesAre(missing, c.Spec.Desired))
+			return fmt.Sprintf("%s missing, but ", copyCountText(missing, c.Spec.Desired))
 		}
 	case placement.CauseDrain:
 		if h := p.worstHolder(c, p.mustDrain); h != nil {
@@ -79,7 +79,7 @@ func (p *pass) purposeText(c *placement.Chain, cause placement.Cause) string {
 	return ""
 }
 
-func (p *pass) guardText() checkText {
+func (p *pass) restoreGuardText() checkText {
 	guard := p.view.RestoreGuard
 	if guard == nil {
 		return checkText{text: "no restore is waiting for nodes", value: "none", limit: "none"}
@@ -87,7 +87,7 @@ func (p *pass) guardText() checkText {
 	return checkText{
 		text:  "after a restore, nothing moves until these nodes have reported their copies: " + listNodes(guard),
 		value: fmt.Sprintf("%d nodes have not reported their inventory", len(guard)), limit: "none",
-		change: "they report their copies, or an operator goes on without them (holdfast snapshot release)",
+		remedy: "they report their copies, or an operator goes on without them (holdfast snapshot release)",
 	}
 }
 
@@ -95,7 +95,7 @@ func (p *pass) freezeText() checkText {
 	f := p.view.Freeze
 	desc := checkText{
 		text: "the cluster is frozen", value: "frozen: " + f.Reason, limit: "thawed",
-		change: "an operator ends the freeze (holdfast thaw)",
+		remedy: "an operator ends the freeze (holdfast thaw)",
 	}
 	if f.Reason != "" {
 		desc.text += fmt.Sprintf(" (%q)", f.Reason)
@@ -105,12 +105,12 @@ func (p *pass) freezeText() checkText {
 	}
 	if f.Until != placement.Never {
 		desc.text += " for another " + p.timeUntil(f.Until)
-		desc.change = p.timeUntil(f.Until) + " have passed, or " + desc.change
+		desc.remedy = p.timeUntil(f.Until) + " have passed, or " + desc.remedy
 	}
 	return desc
 }
 
-func (p *pass) pauseText(live int) checkText {
+func (p *pass) repairPauseText(live int) checkText {
 	r := p.view.RepairPause
 	if r == nil {
 		return checkText{text: "repair is not paused", value: "no pause", limit: "one live copy, or no pause"}
@@ -118,7 +118,7 @@ func (p *pass) pauseText(live int) checkText {
 	desc := checkText{
 		text:  fmt.Sprintf("repair is paused, because many nodes were lost at once (%s)", listNodes(r.Nodes)),
 		value: fmt.Sprintf("paused, %d live copies", live), limit: "one live copy, or no pause",
-		change: fmt.Sprintf(
+		remedy: fmt.Sprintf(
 			"half of these nodes are back, %s have passed, or an operator resumes repair (holdfast repair resume)",
 			p.timeUntil(r.Until)),
 	}
@@ -137,7 +137,7 @@ func (p *pass) quarantineText(c *placement.Chain) checkText {
 		text: fmt.Sprintf("the last %d attempts to copy the chain failed (%s); the next one is in %s at the earliest",
 			q.Failures, q.Error, p.timeUntil(q.Until)),
 		value: p.timeUntil(q.Until) + " left", limit: "0s",
-		change: fmt.Sprintf("%s have passed, or an operator retries at once (holdfast chain retry %s)",
+		remedy: fmt.Sprintf("%s have passed, or an operator retries at once (holdfast chain retry %s)",
 			p.timeUntil(q.Until), c.ID),
 	}
 }
@@ -150,18 +150,18 @@ func sourceText(c *placement.Chain, live int) checkText {
 	switch {
 	case live > 0:
 	case !c.EverReady && len(c.Holders) > 0:
-		desc.text, desc.change = "the first copy is being made, and the others are copied from it", "the first copy is ready"
+		desc.text, desc.remedy = "the first copy is being made, and the others are copied from it", "the first copy is ready"
 	case !c.EverReady:
 		desc.text = "the chain is new, and its first copy starts empty"
 	case len(c.Holders) == 0:
-		desc.text, desc.change = "all copies of the chain are lost", "its content is uploaded again"
+		desc.text, desc.remedy = "all copies of the chain are lost", "its content is uploaded again"
 	default:
 		var nodes []placement.NodeID
 		for i := range c.Holders {
 			nodes = append(nodes, c.Holders[i].Node)
 		}
 		desc.text = "no live copy is left to copy from; the nodes with copies: " + listNodes(nodes)
-		desc.change = "one of these nodes is back, with its copy: " + listNodes(nodes)
+		desc.remedy = "one of these nodes is back, with its copy: " + listNodes(nodes)
 	}
 	return desc
 }
@@ -171,7 +171,7 @@ func (p *pass) copiesText(c *placement.Chain) checkText {
 	desc := checkText{
 		text:  "there is room for one more copy during a move",
 		value: fmt.Sprintf("%d pulling, %d live", pulling, live), limit: fmt.Sprintf("at most %d before one more", c.Spec.Desired),
-		change: "a copy is finished or deleted",
+		remedy: "a copy is finished or deleted",
 	}
 	if p.hasTooManyCopies(c) {
 		desc.text = fmt.Sprintf("the chain has too many copies for another one: %d live and %d being made, %d desired",
@@ -186,13 +186,13 @@ func (p *pass) moveText(c *placement.Chain) checkText {
 	}
 	m := &c.Moves[0]
 	desc := checkText{value: fmt.Sprintf("move %d (%s, %s)", m.ID, m.Cause, m.Phase), limit: "none"}
-	desc.change = fmt.Sprintf("it is complete, or an operator cancels it (holdfast chain cancel-move %s)", c.ID)
+	desc.remedy = fmt.Sprintf("it is complete, or an operator cancels it (holdfast chain cancel-move %s)", c.ID)
 	switch {
 	case m.From == "":
 		desc.text = "a missing copy is being made on node " + string(m.To)
 	case m.Phase == placement.MoveDropping && !m.MayCallOff():
 		desc.text = fmt.Sprintf("a copy has moved from node %s to %s, and the old one is being deleted", m.From, m.To)
-		desc.change = "the old copy is deleted"
+		desc.remedy = "the old copy is deleted"
 		return desc
 	case m.Phase == placement.MoveWaiting:
 		desc.text = fmt.Sprintf("a copy has moved from node %s to %s, but too few copies are live to delete the old one",
@@ -211,10 +211,10 @@ func (p *pass) moveText(c *placement.Chain) checkText {
 
 func victimText(from placement.NodeID, ok bool) checkText {
 	desc := checkText{
-		value: string(from), limit: "a ready holder", change: fmt.Sprintf("node %s has a finished copy", from),
+		value: string(from), limit: "a ready holder", remedy: fmt.Sprintf("node %s has a finished copy", from),
 	}
 	if from == "" {
-		desc.value, desc.change = "the worst holder", "a copy is finished"
+		desc.value, desc.remedy = "the worst holder", "a copy is finished"
 	}
 	switch {
 	case ok:
@@ -229,7 +229,7 @@ func victimText(from placement.NodeID, ok bool) checkText {
 
 func minReadyText(v placement.Verdict) checkText {
 	desc := checkText{
-		text: "enough live copies stay", value: "kept", limit: "min_ready kept", change: "another copy is live",
+		text: "enough live copies stay", value: "kept", limit: "min_ready kept", remedy: "another copy is live",
 	}
 	if !v.OK() {
 		desc.text, desc.value = "a surplus copy cannot be deleted yet: "+v.Detail, v.Detail
@@ -242,41 +242,41 @@ func (p *pass) pinnedText(c *placement.Chain) checkText {
 	unpin := fmt.Sprintf("an operator unpins it (holdfast chain unpin %s)", c.ID)
 	switch {
 	case c.Spec.Policy == placement.PolicyPinned:
-		desc.text, desc.change = "the chain is pinned, so balance does not move it", unpin
+		desc.text, desc.remedy = "the chain is pinned, so balance does not move it", unpin
 	case p.Now < c.PinnedUntil:
 		left := p.timeUntil(c.PinnedUntil)
 		desc.text, desc.value = fmt.Sprintf("the chain is pinned for another %s, so balance does not move it", left),
 			"pinned for another "+left
-		desc.change = "the pin ends, or " + unpin
+		desc.remedy = "the pin ends, or " + unpin
 	default:
 		return desc
 	}
-	if node, due := p.nextLoss(c); node != "" { // a pin does not stop a repair
+	if node, due := p.nextCopyLoss(c); node != "" { // a pin does not stop a repair
 		loss := p.lossText(c, node, due)
 		desc.text += "; " + loss.text + p.ownerAwayText(c)
-		desc.change = loss.change
+		desc.remedy = loss.remedy
 	}
 	return desc
 }
 
 func (p *pass) desiredText(c *placement.Chain, live int) checkText {
 	desc := checkText{
-		text:  copiesAre(live, c.Spec.Desired) + " live",
+		text:  copyCountText(live, c.Spec.Desired) + " live",
 		value: fmt.Sprintf("%d live", live), limit: strconv.Itoa(c.Spec.Desired),
 	}
-	if p.view.Missing(c) <= 0 { // else repair has said what must change
-		desc.change = "the missing copies are live"
+	if p.view.Missing(c) <= 0 { // for missing copies, the repair stage has already given a remedy
+		desc.remedy = "the missing copies are live"
 	}
-	if node, due := p.nextLoss(c); node != "" {
+	if node, due := p.nextCopyLoss(c); node != "" {
 		loss := p.lossText(c, node, due)
 		desc.text += "; " + loss.text + p.ownerAwayText(c)
-		desc.change = loss.change
+		desc.remedy = loss.remedy
 		return desc
 	}
 	for i := range c.Holders {
 		if h := &c.Holders[i]; h.Phase == placement.Ready && !h.Lost && h.Unconfirmed {
 			desc.text += fmt.Sprintf("; node %s is still checking its copies after a restart or a restore", h.Node)
-			desc.change = fmt.Sprintf("node %s has checked its copies", h.Node)
+			desc.remedy = fmt.Sprintf("node %s has checked its copies", h.Node)
 			return desc
 		}
 	}
@@ -297,8 +297,8 @@ func leavingText(drain, constraint bool) checkText {
 	return desc
 }
 
-// untilText describes a cooldown, given the time of the last move and the end of the cooldown.
-func (p *pass) untilText(since, until placement.Time, setting string) checkText {
+// cooldownLeftText describes a cooldown, given the time of the last move and the end of the cooldown.
+func (p *pass) cooldownLeftText(since, until placement.Time, setting string) checkText {
 	switch {
 	case since == placement.Never:
 		return checkText{text: "the chain has not been moved yet", value: "0s left", limit: "0s"}
@@ -309,7 +309,7 @@ func (p *pass) untilText(since, until placement.Time, setting string) checkText 
 	return checkText{
 		text: fmt.Sprintf("the chain was moved %s ago, and is in cooldown for another %s (%s)",
 			briefDuration(p.Now.Sub(since).Truncate(time.Second)), left, setting),
-		value: left + " left", limit: "0s", change: "the cooldown ends",
+		value: left + " left", limit: "0s", remedy: "the cooldown ends",
 	}
 }
 
@@ -317,7 +317,7 @@ func budgetText(v placement.Verdict) checkText {
 	desc := checkText{text: "the limits allow another move", value: "within", limit: "within the budgets"}
 	if !v.OK() {
 		desc.text, desc.value = "the move has to wait for others: "+v.Detail, v.Detail
-		desc.change = "one of these moves ends, or an operator raises the limit (holdfast config set)"
+		desc.remedy = "one of these moves ends, or an operator raises the limit (holdfast config set)"
 	}
 	return desc
 }
@@ -325,13 +325,13 @@ func budgetText(v placement.Verdict) checkText {
 func scorerText() checkText {
 	return checkText{
 		text: "no scorer rates the nodes, so there is no balance", value: "none", limit: "installed",
-		change: "a scorer is installed",
+		remedy: "a scorer is installed",
 	}
 }
 
 func pausedText(why string) checkText {
 	return checkText{
 		text: "evictions pause because of the scorer: " + why, value: "late, or panics", limit: "answers",
-		change: "the scorer answers in time, or another one is installed",
+		remedy: "the scorer answers in time, or another one is installed",
 	}
 }

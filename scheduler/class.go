@@ -7,23 +7,23 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// Class has all properties of a copy, except its node, that decide whether the rebalancer might
-// move it. [Scores] can answer for all copies of a class on a node at once.
+// Class groups copies that the rebalancer treats alike. It holds the properties that decide whether a copy might
+// move, apart from the copy's node. So [Scores] can answer for all copies of a class on a node at once.
 type Class struct {
-	Floor, Gap float64 // of the chain, -1 = use the configuration
+	Floor, Gap float64 // the chain's own settings; -1 = use the configuration
 	Lazy       bool
 	Desired    int
 	Spread     placement.Spread
 	MaxPerZone int
 	Require    string // expressions, joined by newlines
 	Prefer     string
-	Zones      string // zones of the chain's other copies that stay, sorted, joined by newlines; "" if copies need not spread
-	Single     bool   // the chain names other chains, or nodes to be near to
+	Zones      string // sorted zones of the other copies that stay, one a line; "" if zones do not matter
+	Single     bool   // the spec sets AntiAffinity, Colocate or Near
 
 	Isolate         placement.Isolation
 	Near            string
-	Racks           string // zone, a tab and rack of the other copies, like Zones; "" unless the copy shares its rack
-	Apart, Colocate bool   // the chain has an anti-affinity, a colocation
+	Racks           string // a line "zone\track" for each other copy; "" unless this copy shares its rack
+	Apart, Colocate bool   // whether the spec sets AntiAffinity, and whether it sets Colocate
 	Adapter         bool   // the chain is a database
 }
 
@@ -31,8 +31,8 @@ type Class struct {
 // chain and its holders' zones and racks.
 func ClassOf(v *placement.View, c *placement.Chain, h *placement.Holder) Class {
 	class := specClass(c.Spec)
-	i, nodes := c.HolderIndex(h.Node), nodesOf(v.Nodes, c, nil)
-	class.Zones, class.Racks = string(appendZones(nil, c, i, nodes)), racksOf(c, i, nodes)
+	i, nodes := c.HolderIndex(h.Node), holderNodes(v.Nodes, c, nil)
+	class.Zones, class.Racks = string(appendZones(nil, c, i, nodes)), otherCopyRacks(c, i, nodes)
 	return class
 }
 
@@ -40,8 +40,10 @@ func ClassOf(v *placement.View, c *placement.Chain, h *placement.Holder) Class {
 // chain.
 const nodeBufferSize = placement.DesiredMax + 1
 
-// nodesOf appends the nodes of c's holders to list, nil for nodes that are not members.
-func nodesOf(nodes placement.Table[placement.NodeID, *placement.Node], c *placement.Chain, list []*placement.Node) []*placement.Node {
+// holderNodes appends the nodes of c's holders to list, nil for nodes that are not members.
+func holderNodes(
+	nodes placement.Table[placement.NodeID, *placement.Node], c *placement.Chain, list []*placement.Node,
+) []*placement.Node {
 	for i := range c.Holders {
 		n, _ := nodes.Get(c.Holders[i].Node)
 		list = append(list, n)
@@ -49,7 +51,7 @@ func nodesOf(nodes placement.Table[placement.NodeID, *placement.Node], c *placem
 	return list
 }
 
-// specClass returns what the classes of all copies of a chain have in common: all but Zones and Racks.
+// specClass returns a Class with only the fields that come from the spec. Zones and Racks stay empty.
 func specClass(s *placement.Spec) Class {
 	class := Class{
 		Floor: -1, Gap: -1, Lazy: s.Policy == placement.PolicyLazy, Desired: s.Desired, Spread: s.Spread, MaxPerZone: s.MaxPerZone,
@@ -89,9 +91,9 @@ func appendZones(text []byte, c *placement.Chain, i int, nodes []*placement.Node
 	return text
 }
 
-// racksOf returns Class.Racks of the i-th copy of c. Nodes that name no zone or rack share one only
-// for a chain with isolation.
-func racksOf(c *placement.Chain, i int, nodes []*placement.Node) string {
+// otherCopyRacks returns Class.Racks for the chain's i-th copy. Nodes without a zone or rack count as sharing a
+// rack only if the chain requires isolation.
+func otherCopyRacks(c *placement.Chain, i int, nodes []*placement.Node) string {
 	own, isolate := nodes[i], c.Spec.Isolate
 	if own == nil || isolate == "" && (own.Rack == "" || c.Spec.Spread == placement.SpreadNone) {
 		return ""

@@ -2,15 +2,15 @@ package scheduler
 
 import "github.com/holdfast-cluster/holdfast/placement"
 
-// followsMax limits how many colocated chains are examined after a chain has moved.
-const followsMax = 64
+// colocatedChecksMax limits how many colocated chains are examined after a chain has moved.
+const colocatedChecksMax = 64
 
-// followOpenMoves calls moveColocated for each chain that the rebalancer is already moving.
-func (p *pass) followOpenMoves() {
-	if len(p.index.together.groups) == 0 {
+// moveColocatedWithOpenMoves calls moveColocated for each chain that the rebalancer is already moving.
+func (p *pass) moveColocatedWithOpenMoves() {
+	if len(p.index.colocations.groups) == 0 {
 		return
 	}
-	p.index.moveOpen.Scan(func(id placement.ChainID) bool {
+	p.index.openMoveQueue.Scan(func(id placement.ChainID) bool {
 		c := p.view.Chain(id)
 		if m := c.Rebalance(); m != nil && m.Cause == placement.CauseBalance {
 			p.moveColocated(c, m.From)
@@ -27,27 +27,27 @@ func (p *pass) moveColocated(c *placement.Chain, from placement.NodeID) {
 		return
 	}
 	looked := 0
-	for _, group := range p.reserved.Together(c, nil) {
+	for _, group := range p.reservations.Together(c, nil) {
 		for id := range group.Namers() {
-			if looked++; looked > followsMax || p.isPlanFull() {
+			if looked++; looked > colocatedChecksMax || p.isPlanFull() {
 				return
 			}
 			f := p.view.Chain(id)
-			if h := f.Holder(from); p.decided[id] || h == nil || !isReady(h) || len(f.Moves) > 0 ||
+			if h := f.Holder(from); p.decidedChains[id] || h == nil || !isReady(h) || len(f.Moves) > 0 ||
 				!p.goals.Outranked(id, from, from) {
 				continue
 			}
-			if victim, _ := p.victim(f); victim == from && !p.roomHeld[from] {
+			if victim, _ := p.pickVictim(f); victim == from && !p.roomReservedOn[from] {
 				p.waiveWait(f, from)
-				p.wakeTimers(f)
-				if r := p.rule(proposal{kind: following, chain: f}); !r.isReturn {
+				p.wakeAfterBackoffsAndBans(f)
+				if r := p.rule(proposal{kind: followingPartner, chain: f}); !r.returnsToOldNode {
 					r.evict()
 				}
 			}
 			to, _, ok := p.bestTarget(f, targetQuery{
-				cause: placement.CauseBalance, from: from, budgeted: true, ignoreRoom: true,
+				cause: placement.CauseBalance, from: from, alreadyBudgeted: true, ignoreRoom: true,
 			}, placement.NoScore)
-			if ok && !p.decided[id] && f.Spec.Policy != placement.PolicyPinned && p.unreplicatedData(f) == "" {
+			if ok && !p.decidedChains[id] && f.Spec.Policy != placement.PolicyPinned && p.unreplicatedData(f) == "" {
 				p.countAsMoved(f, from, to)
 			}
 		}
@@ -56,9 +56,9 @@ func (p *pass) moveColocated(c *placement.Chain, from placement.NodeID) {
 
 // countAsMoved makes the rest of the pass treat a copy as moved, although its move cannot be opened yet.
 func (p *pass) countAsMoved(c *placement.Chain, from, to placement.NodeID) {
-	p.reserved.moveCopy(c, from, to, 1)
-	p.reserved.addUsage(to, placement.Usage{MovesIn: 1})
+	p.reservations.moveCopy(c, from, to, 1)
+	p.reservations.addUsage(to, placement.Usage{MovesIn: 1})
 	// Use up the source's budget for incoming moves, because the room that this copy would free is not certain.
-	p.reserved.addUsage(from, placement.Usage{MovesIn: p.view.Config.NodeMovesInMax + 1})
-	p.decided[c.ID], p.roomHeld[to] = true, true
+	p.reservations.addUsage(from, placement.Usage{MovesIn: p.view.Config.NodeMovesInMax + 1})
+	p.decidedChains[c.ID], p.roomReservedOn[to] = true, true
 }

@@ -10,9 +10,9 @@ import (
 
 // copyIndex has the copies on one node that the rebalancer might move, by class.
 type copyIndex struct {
-	copies  []*classCopies
-	byClass map[Class]*classCopies
-	last    *classCopies // caches the last result of classFor
+	classes   []*classCopies
+	byClass   map[Class]*classCopies
+	lastClass *classCopies // caches the last result of classFor
 }
 
 // classCopies holds the copies of one class on one node, grouped by similar use of resources.
@@ -30,12 +30,12 @@ const Similarity = 1.25
 type similarCopies struct {
 	key            uint64
 	chains         chainSet
-	fingerprintSum uint64 // shows whether all copies are equal; see sample
-	weight         int64  // the total weight of the copies
+	fingerprintSum uint64 // sum of the copies' fingerprints, to detect that all copies are equal
+	totalWeight    int64  // the total weight of the copies
 
-	first      *placement.Chain // the first of chains; nil = not looked up yet
-	firstPrint uint64           // the fingerprint of the first chain's copy
-	tieBreak   uint64           // orders groups of equal gain; changes with each move, so groups take turns
+	firstChain       *placement.Chain // the chain with the lowest id; nil = not looked up yet
+	firstFingerprint uint64           // the fingerprint of the first chain's copy
+	tieBreak         uint64           // orders groups of equal gain; changes with each move, so groups take turns
 }
 
 // demandKeys summarizes the resources that a copy uses. Similar copies have the same key, and only equal copies
@@ -43,19 +43,19 @@ type similarCopies struct {
 func demandKeys(v *placement.View, c *placement.Chain, node placement.NodeID) (key, fingerprint uint64) {
 	weight, size := v.WeightOn(c, node), c.StoredBytes()
 	named := uint64(0)
-	fingerprint = mix(mix(0, weight), size)
+	fingerprint = mixHash(mixHash(0, weight), size)
 	for _, r := range c.Spec.Uses {
 		for _, b := range []byte(r.Name) {
-			named = mix(named, int64(b))
+			named = mixHash(named, int64(b))
 		}
-		named, fingerprint = mix(named, int64(bucketOf(int64(r.Amount), 2))), mix(fingerprint, int64(r.Amount))
+		named, fingerprint = mixHash(named, int64(bucketOf(int64(r.Amount), 2))), mixHash(fingerprint, int64(r.Amount))
 	}
 	//nolint:gosec // buckets are below 512
 	return uint64(bucketOf(weight, 3))<<55 | uint64(bucketOf(size, 2))<<46 | named>>18, fingerprint
 }
 
-// mix returns a hash of a hash and a number.
-func mix(hash uint64, x int64) uint64 {
+// mixHash returns a hash of a hash and a number.
+func mixHash(hash uint64, x int64) uint64 {
 	hi, lo := bits.Mul64(hash^uint64(x)^0xa0761d6478bd642f, 0x9e3779b97f4a7c15) //nolint:gosec // any bits will do
 	return hi ^ lo
 }
@@ -71,13 +71,13 @@ func bucketOf(x int64, kept int) int {
 
 // sample returns the group's first chain, and whether all copies in the group use exactly the same resources.
 func (g *similarCopies) sample(v *placement.View, node placement.NodeID) (c *placement.Chain, equal bool) {
-	if g.first == nil {
+	if g.firstChain == nil {
 		id := g.chains.Min()
-		g.first = v.Chain(id)
-		_, g.firstPrint = demandKeys(v, g.first, node)
-		g.tieBreak = mix(chainset.Hash(id), int64(g.chains.Len()))
+		g.firstChain = v.Chain(id)
+		_, g.firstFingerprint = demandKeys(v, g.firstChain, node)
+		g.tieBreak = mixHash(chainset.Hash(id), int64(g.chains.Len()))
 	}
-	return g.first, g.fingerprintSum == g.firstPrint*uint64(g.chains.Len()) //nolint:gosec // a length
+	return g.firstChain, g.fingerprintSum == g.firstFingerprint*uint64(g.chains.Len()) //nolint:gosec // a length
 }
 
 // groupFor returns the group with the given key, and creates it if necessary.
@@ -89,8 +89,7 @@ func (c *classCopies) groupFor(key uint64) *similarCopies {
 	return c.groups[i]
 }
 
-// indexCopies adds the copies of a chain that the rebalancer may move to the indexes of their nodes, or removes
-// them if put is false.
+// indexCopies adds a chain's ready copies to the copyIndex of their nodes. If put is false, it removes them.
 func (x *workIndex) indexCopies(c *placement.Chain, nodes []*placement.Node, put bool) {
 	class := specClass(c.Spec)
 	var buffer [64]byte
@@ -108,17 +107,17 @@ func (x *workIndex) indexCopies(c *placement.Chain, nodes []*placement.Node, put
 		if c.Spec.Owned { // the owner's copy may weigh more
 			key, fingerprint = demandKeys(&x.view, c, h.Node)
 		}
-		class.Racks = racksOf(c, i, nodes)
+		class.Racks = otherCopyRacks(c, i, nodes)
 		all := s.classFor(&class, appendZones(buffer[:0], c, i, nodes))
 		g := all.groupFor(key)
-		if g.first = nil; put {
+		if g.firstChain = nil; put {
 			g.chains.Insert(c.ID)
 			g.fingerprintSum += fingerprint
-			g.weight += x.view.WeightOn(c, h.Node)
+			g.totalWeight += x.view.WeightOn(c, h.Node)
 		} else {
 			g.chains.Delete(c.ID)
 			g.fingerprintSum -= fingerprint
-			g.weight -= x.view.WeightOn(c, h.Node)
+			g.totalWeight -= x.view.WeightOn(c, h.Node)
 			s.prune(all, g)
 		}
 	}
@@ -128,15 +127,15 @@ func (x *workIndex) indexCopies(c *placement.Chain, nodes []*placement.Node, put
 // bytes, so that only a new class allocates a string.
 func (s *copyIndex) classFor(class *Class, zones []byte) *classCopies {
 	key := *class
-	if key.Zones = string(zones); s.last != nil && s.last.class == key {
-		return s.last
+	if key.Zones = string(zones); s.lastClass != nil && s.lastClass.class == key {
+		return s.lastClass
 	}
-	if s.last = s.byClass[key]; s.last == nil {
-		s.last = &classCopies{class: *class}
-		s.last.class.Zones = string(zones)
-		s.byClass[s.last.class], s.copies = s.last, append(s.copies, s.last)
+	if s.lastClass = s.byClass[key]; s.lastClass == nil {
+		s.lastClass = &classCopies{class: *class}
+		s.lastClass.class.Zones = string(zones)
+		s.byClass[s.lastClass.class], s.classes = s.lastClass, append(s.classes, s.lastClass)
 	}
-	return s.last
+	return s.lastClass
 }
 
 // prune removes a group, and then its class, if it is empty.
@@ -146,8 +145,8 @@ func (s *copyIndex) prune(all *classCopies, g *similarCopies) {
 	}
 	i, _ := slices.BinarySearch(all.keys, g.key)
 	if all.keys, all.groups = slices.Delete(all.keys, i, i+1), slices.Delete(all.groups, i, i+1); len(all.groups) == 0 {
-		s.last = nil
+		s.lastClass = nil
 		delete(s.byClass, all.class)
-		s.copies = slices.DeleteFunc(s.copies, func(x *classCopies) bool { return x == all })
+		s.classes = slices.DeleteFunc(s.classes, func(x *classCopies) bool { return x == all })
 	}
 }

@@ -9,7 +9,7 @@ import (
 // examineDrain opens a move off a draining node.
 func (p *pass) examineDrain(c *placement.Chain) {
 	victim := p.worstHolder(c, p.mustDrain)
-	if victim == nil || !p.outOfQuarantine(c) {
+	if victim == nil || !p.isOutOfQuarantine(c) {
 		return
 	}
 	p.openMove(c, moveRequest{cause: placement.CauseDrain, victim: victim, reason: placement.Reason{
@@ -21,9 +21,9 @@ func (p *pass) examineDrain(c *placement.Chain) {
 func (p *pass) examineConstraint(c *placement.Chain) {
 	victim := p.worstHolder(c, func(h *placement.Holder) bool { return p.mustLeave(c, h) })
 	if victim == nil ||
-		!p.outOfQuarantine(c) ||
+		!p.isOutOfQuarantine(c) ||
 		!p.check(GateConstraintCooldown, !p.deferUntil(p.view.ConstraintCoolingUntil(c)), func() checkText {
-			return p.untilText(c.LastConstraint, p.view.ConstraintCoolingUntil(c), "constraint_cooldown")
+			return p.cooldownLeftText(c.LastConstraint, p.view.ConstraintCoolingUntil(c), "constraint_cooldown")
 		}) {
 		return
 	}

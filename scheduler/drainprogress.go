@@ -10,12 +10,12 @@ import (
 // StuckMax is the maximum number of copies in [DrainProgress].Examples.
 const StuckMax = 100
 
-// DrainProgress says how far a drain is. Copies that are neither moving nor stuck wait for
-// their turn, or for something that passes by itself.
+// DrainProgress is the progress of a drain. A copy that is neither moving nor stuck is waiting for its turn, or for
+// a temporary obstacle to end.
 type DrainProgress struct {
 	Left     int         // copies on the node, in any phase
-	Moving   int         // those that are being replaced or deleted
-	Stuck    int         // those that cannot leave until somebody changes something
+	Moving   int         // copies that are being replaced or deleted
+	Stuck    int         // copies that cannot leave without an operator's help
 	Examples []StuckCopy // the first stuck copies by chain id, at most StuckMax
 }
 
@@ -23,11 +23,11 @@ type DrainProgress struct {
 type StuckCopy struct {
 	Chain placement.ChainID
 	Why   string
-	Help  string // what would let it leave
+	Help  string // what would let the copy leave
 }
 
-// stuckChecksMax limits how often a chain is compared with a node, which takes about 50 ns.
-// Beyond it, chains count as waiting.
+// stuckChecksMax limits the pairs of a chain and a node that ExamineDrain checks, at about 50 ns each. The
+// remaining chains are reported as waiting, not as stuck.
 const stuckChecksMax = 1 << 21
 
 // ExamineDrain returns the progress of a drain. The node need not be draining yet. It
@@ -37,7 +37,7 @@ func ExamineDrain(in Input, node placement.NodeID) DrainProgress {
 	var p DrainProgress
 	in.View.ChainsOn(node, func(c *placement.Chain, h *placement.Holder) bool {
 		p.Left++
-		moving, stuck := x.examine(c, h)
+		moving, stuck := x.examineCopy(c, h)
 		switch {
 		case moving:
 			p.Moving++
@@ -57,15 +57,15 @@ func ExamineDrain(in Input, node placement.NodeID) DrainProgress {
 }
 
 type drainChecker struct {
-	in     Input
-	view   *placement.View
-	node   *placement.Node
-	refuse refuseFunc
-	checks int // comparisons of a chain with a node so far
+	in             Input
+	view           *placement.View
+	node           *placement.Node
+	refuse         refuseFunc
+	nodeCheckCount int // comparisons of a chain with a node so far
 }
 
-// examine reports whether the copy is moving, or why it is stuck. A copy that is neither is waiting for its turn.
-func (x *drainChecker) examine(c *placement.Chain, h *placement.Holder) (moving bool, stuck StuckCopy) {
+// examineCopy reports whether the copy is moving, or why it is stuck. A copy that is neither is waiting for its turn.
+func (x *drainChecker) examineCopy(c *placement.Chain, h *placement.Holder) (moving bool, stuck StuckCopy) {
 	v, m := x.view, c.Rebalance()
 	away := x.node.State == placement.NodeDead || x.node.State == placement.NodeLeft
 	switch {
@@ -80,7 +80,7 @@ func (x *drainChecker) examine(c *placement.Chain, h *placement.Holder) (moving 
 		return true, StuckCopy{}
 	case m != nil && m.From == h.Node && v.MayComplete(c, m).OK():
 		return true, StuckCopy{}
-	case m != nil && m.From == h.Node && v.Missing(c) > 0: // the next copy needs a node, too
+	case m != nil && m.From == h.Node && v.Missing(c) > 0: // the move waits for a repair
 		if stuck = x.whyNoTarget(c); stuck.Why != "" {
 			stuck.Why = "too few other copies are live, and " + stuck.Why
 		}
@@ -91,26 +91,27 @@ func (x *drainChecker) examine(c *placement.Chain, h *placement.Holder) (moving 
 		return false, StuckCopy{Why: "the cluster is frozen: " + v.Freeze.Reason, Help: "end the freeze: holdfast thaw"}
 	case v.LiveCount(c) == 0 && away:
 		return false, StuckCopy{Why: "no copy is live, so there is nothing to copy from", Help: fmt.Sprintf("start node %s again", h.Node)}
-	case v.LiveCount(c) == 0: // its nodes have not confirmed their copies yet
+	case v.LiveCount(c) == 0: // the holders have not confirmed their copies yet
 		return false, StuckCopy{}
 	}
 	return false, x.whyNoTarget(c)
 }
 
-// whyNoTarget returns why no node can take a copy of c, or nothing if one can, or will soon.
+// whyNoTarget returns why no node can take a copy of the chain. It returns the zero value if a node can take one
+// now or soon.
 func (x *drainChecker) whyNoTarget(c *placement.Chain) StuckCopy {
-	if x.checks > stuckChecksMax {
+	if x.nodeCheckCount > stuckChecksMax {
 		return StuckCopy{}
 	}
 	found, objection := false, ""
-	unable := "" // see View.MayReplace
+	unable := "" // why an otherwise eligible node cannot replace this one; see View.Unable
 	replaces := c.Rebalance() == nil
-	if replaces && c.Spec.Isolate != "" { // the copy that leaves keeps no other out of its zone
+	if replaces && c.Spec.Isolate != "" { // mark the copy as leaving, so that its zone or rack counts as free
 		c = c.Clone()
 		c.Moves = append(c.Moves, placement.Move{Cause: placement.CauseDrain, Mode: placement.PlaceFirst, From: x.node.ID})
 	}
 	x.view.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
-		x.checks++
+		x.nodeCheckCount++
 		if !x.view.Isolated(c, "", n) {
 			return true
 		}
@@ -127,7 +128,7 @@ func (x *drainChecker) whyNoTarget(c *placement.Chain) StuckCopy {
 				objection = fmt.Sprintf("node %s: %s", id, why)
 			}
 		case placement.Cooling:
-			found = true // it is tried again later
+			found = true // the node will be tried again after its backoff
 		case placement.AlreadyHolder:
 			found = c.Holder(id).Phase == placement.Dropping && n.State == placement.NodeAlive
 		default: // a node that has just restarted, or may only have missed a probe
@@ -149,11 +150,11 @@ func (x *drainChecker) whyNoTarget(c *placement.Chain) StuckCopy {
 			Help: "run the service on another node, or let the chain have no owner: holdfast chain update CHAIN --owned=false",
 		}
 	}
-	return x.describe(c, objection)
+	return x.describeStuckCopy(c, objection)
 }
 
-// describe says why no node can take a copy of c, and what would help.
-func (x *drainChecker) describe(c *placement.Chain, objection string) StuckCopy {
+// describeStuckCopy says why no node can take a copy of c, and what would help.
+func (x *drainChecker) describeStuckCopy(c *placement.Chain, objection string) StuckCopy {
 	var why []string
 	for _, o := range x.view.WhyUnplaceable(c) {
 		var nodes []string
@@ -184,7 +185,7 @@ func (x *drainChecker) advice(c *placement.Chain) string {
 	x.view.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
 		_, suits := mayHold(x.view, x.refuse, c, id)
 		switch {
-		case c.Holder(id) != nil || !suits || !x.view.Isolated(c, "", n) || firstLacking(c, n.Resources) != "":
+		case c.Holder(id) != nil || !suits || !x.view.Isolated(c, "", n) || firstLackingResource(c, n.Resources) != "":
 		case n.State != placement.NodeAlive:
 			start = append(start, string(id))
 		case n.Eligibility == placement.Cordoned, n.Eligibility == placement.NodeQuarantined:
@@ -192,7 +193,7 @@ func (x *drainChecker) advice(c *placement.Chain) string {
 		case n.NoSpace:
 			full = append(full, string(id))
 		case x.view.TargetCode(c, id) == placement.OverCapacity:
-			if name := firstLacking(c, n.Resources.Add(x.view.Used(id), -1)); name != "" {
+			if name := firstLackingResource(c, n.Resources.Add(x.view.Used(id), -1)); name != "" {
 				short = append(short, name+" on "+string(id))
 			} else {
 				full = append(full, string(id))
@@ -200,7 +201,7 @@ func (x *drainChecker) advice(c *placement.Chain) string {
 		}
 		return true
 	})
-	ways := []string{nodeToAdd(c.Spec)}
+	ways := []string{addNodeAdvice(c.Spec)}
 	for _, w := range []struct {
 		form  string
 		nodes []string
@@ -215,8 +216,8 @@ func (x *drainChecker) advice(c *placement.Chain) string {
 	return strings.Join(ways, ", or ")
 }
 
-// firstLacking returns the first named resource of which a copy of c uses more than there is, or "".
-func firstLacking(c *placement.Chain, available placement.Resources) string {
+// firstLackingResource returns the first named resource that is too scarce for a copy of the chain, or "".
+func firstLackingResource(c *placement.Chain, available placement.Resources) string {
 	for _, r := range c.Spec.Uses {
 		if r.Amount > available.Get(r.Name) {
 			return r.Name
@@ -225,8 +226,8 @@ func firstLacking(c *placement.Chain, available placement.Resources) string {
 	return ""
 }
 
-// nodeToAdd returns the advice to add a node that could take a copy with that spec.
-func nodeToAdd(s *placement.Spec) string {
+// addNodeAdvice returns the advice to add a node that could take a copy with that spec.
+func addNodeAdvice(s *placement.Spec) string {
 	text := "add a node"
 	if s.Acks != nil {
 		text = "add a node that has an adapter"

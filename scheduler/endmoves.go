@@ -6,8 +6,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// examineEnding ends the first open move of c that is complete or has failed
-// (docs/internals/rules.md#s8).
+// examineEnding ends the chain's first open move that is complete or has failed (docs/internals/rules.md#s8).
 func (p *pass) examineEnding(c *placement.Chain) {
 	for i := range c.Moves {
 		m := &c.Moves[i]
@@ -21,7 +20,7 @@ func (p *pass) examineEnding(c *placement.Chain) {
 				return
 			}
 		}
-		p.decide(c, placement.Decision{
+		p.addDecision(c, placement.Decision{
 			Kind: kind, Cause: m.Cause, Move: m.ID, From: m.From, To: m.To, Mode: m.Mode,
 			ScoreFrom: m.ScoreFrom, ScoreTo: m.ScoreTo, Reason: reason,
 		})
@@ -29,13 +28,13 @@ func (p *pass) examineEnding(c *placement.Chain) {
 	}
 }
 
-// handOver asks the chain's owner to hand the chain over, because the owner's copy must be dropped. It returns true
-// if a hand-over is requested or already under way, and false if no other node can own the chain.
+// handOverChainsOf asks the chain's owner to hand the chain over, because the owner's copy must be dropped. It
+// returns true if a hand-over is requested or already under way, and false if no other node can own the chain.
 func (p *pass) handOver(c *placement.Chain, owner placement.NodeID, cause placement.Cause) (asked bool) {
 	if p.view.Owner(c.ID).Yielding != "" {
 		return true
 	}
-	next := successor(p.view, c, p.Lag, func(n *placement.Node) int {
+	next := pickSuccessor(p.view, c, p.Lag, func(n *placement.Node) int {
 		if p.Down.On(n) || p.Renewed != nil && !p.Renewed(n) {
 			p.wakeAt(p.Now.Add(p.Config.TickInterval)) // poll, because the node's recovery writes no log entry
 			return -1
@@ -44,14 +43,14 @@ func (p *pass) handOver(c *placement.Chain, owner placement.NodeID, cause placem
 	})
 	if next == nil {
 		if c.Spec.Acks != nil {
-			p.wakeAt(p.Now.Add(p.Config.TickInterval)) // no log entry says when a replica has caught up
+			p.wakeAt(p.Now.Add(p.Config.TickInterval)) // poll, because a replica catches up without a log entry
 		}
 		for _, b := range p.view.Owner(c.ID).Backoffs { // after its backoff, another node may be able to own the chain
 			p.deferUntil(b.Until)
 		}
 		return false
 	}
-	p.decide(c, placement.Decision{
+	p.addDecision(c, placement.Decision{
 		Kind: placement.KindHandOver, Cause: cause, From: owner, To: next.ID, ScoreFrom: placement.NoScore, ScoreTo: placement.NoScore,
 		Reason: placement.Reason{Name: placement.ReasonName(placement.KindHandOver), Detail: fmt.Sprintf("node %s owns the chain and its copy must go", owner)},
 	})
@@ -85,7 +84,7 @@ func (p *pass) moveOutcome(c *placement.Chain, m *placement.Move) (placement.Kin
 			Name: placement.ReasonReturned, Detail: fmt.Sprintf("%d live copies exist without it", c.Spec.Desired),
 		}
 	}
-	if why := p.tooSlow(c, m); why != "" {
+	if why := p.whyTooSlow(c, m); why != "" {
 		return placement.KindCallOff, placement.Reason{Name: placement.ReasonTooSlow, Detail: why}
 	}
 	if !p.view.Overdue(m) {

@@ -23,12 +23,12 @@ func (r *ruling) evict() bool {
 		p.handOversIn[r.to]++
 	} else {
 		d.Kind, d.Cause = placement.KindOpenMove, placement.CauseBalance
-		d.Source = p.source(c, r.from)
-		d.Mode = p.modeFor(c, d.Cause, r.from)
+		d.Source = p.pullSource(c, r.from)
+		d.Mode = p.swapModeFor(c, d.Cause, r.from)
 		d.Relief = d.ScoredBy == "" && p.relievesOverload(r.from, component.Name)
 	}
-	p.decide(c, d)
-	if r.kind&byScore != 0 {
+	p.addDecision(c, d)
+	if r.kind&scoreMoves != 0 {
 		p.updateShareDeltas(c, r.from, r.to)
 	}
 	return true
@@ -41,24 +41,24 @@ func (r *ruling) allowOrDefer() bool {
 	p := r.p
 	if p.trace != nil {
 		r.explain()
-		return r.failed == ""
+		return r.failedCheck == ""
 	}
 	p.wakeAt(r.retryAt)
-	if r.waitingSince != placement.Never && len(p.lowSince) < waitingMax {
-		p.lowSince[waitingKey(r.kind, r.chain.ID, r.from)] = r.waitingSince
+	if r.waitingSince != placement.Never && len(p.waitingSince) < waitingCopiesMax {
+		p.waitingSince[waitingKey(r.kind, r.chain.ID, r.from)] = r.waitingSince
 	}
-	switch r.failed {
+	switch r.failedCheck {
 	case GateEvictAfter, GateEvictShare:
-		p.deferredMove = true
+		p.hasDeferredMove = true
 	case GateRoom:
-		p.countAsMoved(r.chain, r.from, r.to) // so that no worse move takes the place of this one
+		p.countAsMoved(r.chain, r.from, r.to) // reserve the room, so that no less useful move takes it
 	}
-	return r.failed == ""
+	return r.failedCheck == ""
 }
 
 // limitingComponent returns the score component that makes the copy leave, or the zero Axis if there is none.
 func (r *ruling) limitingComponent() Axis {
-	if r.kind&byScore == 0 {
+	if r.kind&scoreMoves == 0 {
 		return Axis{}
 	}
 	return componentNamed(r.p.scores.Axes(r.chain.ID, r.from))
@@ -72,40 +72,40 @@ func (r *ruling) reason(component Axis) placement.Reason {
 	switch r.kind {
 	case swapping:
 		return because(placement.ReasonSwap, "no single move levels nodes %s and %s; chain %s moves the other way",
-			r.from, r.to, r.partner)
+			r.from, r.to, r.partnerChain)
 	case toLargerNode:
 		return because(placement.ReasonOutsized, "the copy alone overloads node %s; node %s is larger", r.from, r.to)
 	case makingRoom:
-		return because(placement.ReasonMakeRoom, "chain %s needs the room on node %s", r.partner, r.from)
+		return because(placement.ReasonMakeRoom, "chain %s needs the room on node %s", r.partnerChain, r.from)
 	case handingOver:
 		return because(placement.ReasonBelowFloor,
 			"the owner on node %s scores %s%s, below the floor %v; node %s scores %s%s",
-			r.from, roundedDown(r.score), r.pushedBy(), r.floor, r.to, rounded(r.targetScore), r.scorerName())
+			r.from, formatScoreDown(r.score), r.scoreSourceText(), r.floor, r.to, formatScore(r.targetScore), r.scorerNameText())
 	default:
 		words := component.Name
-		if component.fromUser() && component.Input != "" {
+		if component.isFromUser() && component.Input != "" {
 			words = component.Input
 		}
 		return because(placement.ReasonBelowFloor, "node %s scores %s%s, below the floor %v; node %s would score %s%s%s",
-			r.from, roundedDown(r.score), inParentheses(words), r.floor, r.to, rounded(r.shownTargetScore()),
-			r.scorerName(), r.cost.text())
+			r.from, formatScoreDown(r.score), inParentheses(words), r.floor, r.to, formatScore(r.shownTargetScore()),
+			r.scorerNameText(), r.cost.text())
 	}
 }
 
-// shownTargetScore returns the target's score as it is shown next to the victim's. If the victim's score is its
-// fitness, the target's relative score would not be comparable, so the target's fitness is taken into account.
+// shownTargetScore returns the target's score for display next to the victim's score. The two must be comparable,
+// so if the victim's score is a fitness, the result also reflects the target's fitness.
 func (r *ruling) shownTargetScore() placement.Score {
 	if r.p.goals == nil || r.p.absoluteScore(r.chain, r.from) != r.score {
 		return r.targetScore
 	}
-	if r.shareLimited {
+	if r.limitedByShare {
 		return r.p.absoluteScore(r.chain, r.to)
 	}
 	return min(r.targetScore, r.p.shownScore(r.chain, r.to))
 }
 
-// scorerName returns the words that name a user's scorer in the reason of a decision, or "" for the built-in one.
-func (r *ruling) scorerName() string {
+// scorerNameText returns the words that name a user's scorer in the reason of a decision, or "" for the built-in one.
+func (r *ruling) scorerNameText() string {
 	name := nameOf(r.p.Scorer, r.p.Scorer.Traits().Name)
 	if name == builtInName {
 		return ""

@@ -16,11 +16,12 @@ import (
 // leader's loop. Without the limit, a busy n1 could lose all its chains to n2 before its score recovers, and n2
 // would be the next to fall below the floor.
 
-// scoredBy returns [placement.Decision.ScoredBy] for a copy or an owner that is below the floor.
+// scoredBy names the source of pushed scores, or the user's scorer, whose low score causes the move. It returns ""
+// for other moves. See [placement.Decision.ScoredBy].
 func (r *ruling) scoredBy() string {
 	p, source := r.p, ""
 	switch {
-	case p.view.FeatureLevel < feature.Paced || r.kind&(evicting|handingOver) == 0:
+	case p.view.FeatureLevel < feature.Paced || r.kind&(evictingWorst|handingOver) == 0:
 		return ""
 	case r.kind == handingOver:
 		source = r.ownerPushedScore().Source
@@ -36,12 +37,12 @@ func (r *ruling) scoredBy() string {
 	return fmt.Sprintf("%s%.100s", relief.ByScorer, nameOf(p.Scorer, p.Scorer.Traits().Name))
 }
 
-// isWithinShare reports whether evict_share lets the victim's node give up the chain now, or does not apply to the
+// isWithinEvictShare reports whether evict_share lets the victim's node give up the chain now, or does not apply to the
 // move.
-func (r *ruling) isWithinShare() bool {
+func (r *ruling) isWithinEvictShare() bool {
 	p := r.p
-	r.shareLimited = relief.Paced(p.view) && r.scoredBy() != ""
-	if !r.shareLimited {
+	r.limitedByShare = relief.Paced(p.view) && r.scoredBy() != ""
+	if !r.limitedByShare {
 		return true
 	}
 	if _, ok := r.roundAfterMove(); !ok {
@@ -54,14 +55,14 @@ func (r *ruling) isWithinShare() bool {
 // roundAfterMove returns the source node's eviction round with this move counted, and whether the round allows the
 // move. It includes the earlier decisions of the pass, and changes nothing.
 func (r *ruling) roundAfterMove() (placement.Relief, bool) {
-	next, ok := relief.Give(r.p.view, r.p.reserved.plannedNode(r.from), r.kind == handingOver)
+	next, ok := relief.Give(r.p.view, r.p.reservations.plannedNode(r.from), r.kind == handingOver)
 	begins := next.Given == 1
 	return next, ok && (!begins || r.p.Now >= r.nextRoundAt())
 }
 
 // nextRoundAt returns the earliest start of the source node's next eviction round.
 func (r *ruling) nextRoundAt() placement.Time {
-	last := r.p.reserved.plannedNode(r.from).Relief
+	last := r.p.reservations.plannedNode(r.from).Relief
 	if r.score < r.floor-r.gap {
 		return relief.WaitsUntil(last)
 	}
@@ -71,46 +72,46 @@ func (r *ruling) nextRoundAt() placement.Time {
 // handsOverFirst reports whether node owns a chain that another holder will take over, now or after a short wait. A
 // hand-over copies nothing, and most of a chain's load is usually on its owner.
 func (p *pass) handsOverFirst(node NodeID) bool {
-	first, known := p.handsOver[node]
+	first, known := p.handsOverFirstCache[node]
 	if known || !p.view.NodesOwn() {
 		return first
 	}
 	p.view.OwnedOn(node).Ascend("", func(id ChainID, _ struct{}) bool {
-		c := unlessPooled(p.view.Chain(id))
+		c := nilIfPooled(p.view.Chain(id))
 		if c == nil || p.view.Owner(id).Yielding != "" {
 			return true
 		}
 		r := p.newRuling(proposal{kind: handingOver, chain: c, from: node, score: p.scoreAsOwner(c, node)})
 		r.checkHolds()
-		first = (r.failed == "" || r.failed == GateCooldown) && r.belowFloor() && r.findOwner()
+		first = (r.failedCheck == "" || r.failedCheck == GateCooldown) && r.isBelowFloor() && r.findNextOwner()
 		return !first
 	})
-	p.handsOver[node] = first
+	p.handsOverFirstCache[node] = first
 	return first
 }
 
-// receiver is a node that evict_share still allows to take a chain.
-type receiver struct {
+// receivingNode is a node that evict_share still allows to take a chain.
+type receivingNode struct {
 	id    NodeID
 	score placement.Score
 }
 
-// compare puts the better receiver first.
-func (a receiver) compare(b receiver) int { return cmp.Compare(b.score, a.score) }
+// compare orders nodes by score, the highest first.
+func (a receivingNode) compare(b receivingNode) int { return cmp.Compare(b.score, a.score) }
 
-// findFittest applies evict_share to the target. It picks the fittest node that has not yet taken its share, and
+// findFittestTarget applies evict_share to the target. It picks the fittest node that has not yet taken its share, and
 // reports whether there is one. The usual target is the least loaded node, but the user's score shows better which
 // node can take more. Moves that evict_share does not limit always pass.
-func (r *ruling) findFittest() bool {
-	if !r.shareLimited {
+func (r *ruling) findFittestTarget() bool {
+	if !r.limitedByShare {
 		return true
 	}
-	nodes, next := r.receivers()
+	nodes, next := r.receivingNodes()
 	for len(nodes) > 0 {
 		best := nodes[0]
-		r.query.among = nil
+		r.targetQuery.onlyNodes = nil
 		for ; len(nodes) > 0 && nodes[0].compare(best) == 0; nodes = nodes[1:] {
-			r.query.among = append(r.query.among, nodes[0].id)
+			r.targetQuery.onlyNodes = append(r.targetQuery.onlyNodes, nodes[0].id)
 		}
 		if r.findTargetAmong() {
 			return true
@@ -120,36 +121,37 @@ func (r *ruling) findFittest() bool {
 	return false
 }
 
-// findTargetAmong picks the target from r.query.among, and reports whether any of those nodes can take the chain.
+// findTargetAmong picks the target from the query's onlyNodes, and reports whether any of those nodes can take the
+// chain.
 func (r *ruling) findTargetAmong() bool {
 	switch {
 	case r.kind == handingOver:
-		return r.findOwner()
+		return r.findNextOwner()
 	case r.p.goals == nil:
 		return r.findTarget()
 	}
-	// These nodes meet all goals as well as the usual target does. Accept any score, because a relative score would
-	// hold their load against them.
-	to, _, found := r.p.bestTarget(r.chain, r.query, placement.NoScore)
+	// These nodes may have more load than the usual target, but are as good on every other goal. Accept any score,
+	// because a relative score would penalize that load.
+	to, _, found := r.p.bestTarget(r.chain, r.targetQuery, placement.NoScore)
 	r.to = cmp.Or(to, r.to)
 	return found
 }
 
-// receivers returns the nodes that evict_share allows to take the chain now, the best first. next is the earliest
+// receivingNodes returns the nodes that evict_share allows to take the chain now, the best first. next is the earliest
 // time at which a node that has taken its share may take more.
-func (r *ruling) receivers() (nodes []receiver, next placement.Time) {
+func (r *ruling) receivingNodes() (nodes []receivingNode, next placement.Time) {
 	p, c := r.p, r.chain
 	given, _ := r.roundAfterMove()
-	for _, id := range p.index.nodes.open {
-		n := p.reserved.plannedNode(id)
-		x := receiver{id: id}
+	for _, id := range p.index.nodes.openNodes {
+		n := p.reservations.plannedNode(id)
+		x := receivingNode{id: id}
 		switch {
 		case r.kind == handingOver && c.Holder(id) == nil:
 			continue
 		case r.kind == handingOver:
 			x.score = p.scoreAsOwner(c, id)
-		case p.goals == nil: // the user's scorer chooses among equals
-		case !p.admit(c, r.query, id).OK() || p.goals.Outranked(c.ID, r.from, id):
+		case p.goals == nil: // leave all scores at 0, so that the user's scorer picks the node
+		case !p.checkTarget(c, r.targetQuery, id).OK() || p.goals.Outranked(c.ID, r.from, id):
 			continue
 		default:
 			x.score = p.absoluteScore(c, id)
@@ -160,31 +162,31 @@ func (r *ruling) receivers() (nodes []receiver, next placement.Time) {
 			next = t
 		}
 	}
-	slices.SortStableFunc(nodes, receiver.compare)
+	slices.SortStableFunc(nodes, receivingNode.compare)
 	return nodes, next
 }
 
-// shareText describes why evict_share delays the move.
-func (r *ruling) shareText() checkText {
+// evictShareText describes why evict_share delays the move.
+func (r *ruling) evictShareText() checkText {
 	p := r.p
 	desc := checkText{limit: fmt.Sprintf("evict_share %v", p.view.Config.EvictShare)}
 	_, mayGive := r.roundAfterMove()
 	switch {
 	case r.to != "":
 		desc.text = "each better node has taken its share for this round, and waits for the effect (evict_share)"
-		desc.change = fmt.Sprintf("the moves to node %s have ended, and their effect shows", r.to)
+		desc.remedy = fmt.Sprintf("the moves to node %s have ended, and their effect shows", r.to)
 	case mayGive:
 		desc.text = "it first hands over the chains that it owns, in rounds (evict_share)"
-		desc.change = "these hand-overs are done, and the node is still below the floor"
+		desc.remedy = "these hand-overs are done, and the node is still below the floor"
 	default:
-		round := p.reserved.plannedNode(r.from).Relief
+		round := p.reservations.plannedNode(r.from).Relief
 		desc.text = fmt.Sprintf("it has given up %d of its chains in this round, and waits for the effect (evict_share)",
 			round.Given)
-		desc.change = fmt.Sprintf("the moves off node %s have ended, and that has not helped", r.from)
+		desc.remedy = fmt.Sprintf("the moves off node %s have ended, and that has not helped", r.from)
 	}
 	if r.retryAt != placement.Never {
 		desc.value = p.timeUntil(r.retryAt) + " left"
-		desc.change = fmt.Sprintf("%s have passed, and node %s is still below the floor", p.timeUntil(r.retryAt), r.from)
+		desc.remedy = fmt.Sprintf("%s have passed, and node %s is still below the floor", p.timeUntil(r.retryAt), r.from)
 	}
 	return desc
 }

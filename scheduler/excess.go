@@ -39,7 +39,7 @@ func (p *pass) examineExcess(c *placement.Chain) {
 	if !p.check(GateMinReady, verdict.OK(), func() checkText { return minReadyText(verdict) }) {
 		return
 	}
-	p.decide(c, placement.Decision{
+	p.addDecision(c, placement.Decision{
 		Kind: placement.KindDrop, Cause: placement.CauseExcess, From: victim.Node,
 		ScoreFrom: p.score(c, victim.Node), ScoreTo: placement.NoScore, Reason: reason,
 	})

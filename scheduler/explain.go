@@ -23,14 +23,14 @@ const (
 type NodeRating struct {
 	Node     placement.NodeID
 	Eligible bool
-	Code     placement.Code  // why it is not eligible
-	Why      string          // the same in words, to be put after the name of the node
+	Code     placement.Code  // why the node is not eligible
+	Why      string          // Code in words, phrased to follow the node's name
 	Score    placement.Score // NoScore = none
 	Limiting string          // the name of the component that limits the score
 	Axes     []Axis
 }
 
-// Explanation says what a pass would do with a chain, and why not more.
+// Explanation says what a pass would do with a chain, and which checks prevent further action.
 type Explanation struct {
 	Chain       placement.ChainID
 	Action      Action
@@ -39,16 +39,16 @@ type Explanation struct {
 	Gates       []Gate              // in the order in which they were checked
 	Holders     []NodeRating        // sorted by node
 	Candidates  []NodeRating        // eligible ones first, then by score, then by node
-	WouldChange []string            // what would have to change for the pass to do more
+	WouldChange []string            // what must change for the failed checks to pass
 	Decision    *placement.Decision // nil = none
-	Goal        *DecidingGoal       // nil if the scorer ranks no goals, or no copy is in question
+	Goal        *DecidingGoal       // nil unless the built-in scorer has nodes to compare
 }
 
 // DecidingGoal says why a node is better or worse for a copy than another one.
 type DecidingGoal struct {
 	Goal  string           // one of the Goal constants
 	Axis  string           // the score component in which the two nodes differ
-	Node  placement.NodeID // the target of the decision or, without one, the node in question
+	Node  placement.NodeID // the decision's target; without a decision, the node being explained
 	Other placement.NodeID // the victim of a balance move, else the best other node; "" = there is none
 
 	Found, OtherFound string // the values of that component for Node and Other, as text
@@ -65,8 +65,8 @@ func Explain(in Input, id placement.ChainID) (e Explanation, ok bool) {
 	return newDryRunPass(in).explanation(c, ""), true
 }
 
-// ExplainPair is Explain for one node: why its copy of the chain stays or moves or, if it
-// has none, why it gets one or not.
+// ExplainPair is like Explain, but for one node. For a holder, it says why the copy stays or moves. For any other
+// node, it says why the node does or does not get a copy.
 func ExplainPair(in Input, id placement.ChainID, node placement.NodeID) (e Explanation, ok bool) {
 	c := in.View.Chain(id)
 	if c == nil || in.View.Node(node) == nil {
@@ -75,10 +75,10 @@ func ExplainPair(in Input, id placement.ChainID, node placement.NodeID) (e Expla
 	return newDryRunPass(in).explanation(c, node), true
 }
 
-// explanation is [pass.explainOnNode] with the deciding goal, and the faults of the scorer.
+// explanation calls [pass.explainOnNode], and adds the deciding goal and the scorer's faults to the result.
 func (p *pass) explanation(c *placement.Chain, node placement.NodeID) Explanation {
 	e := p.explainOnNode(c, node)
-	p.trace.node = ""
+	p.trace.onlyNode = ""
 	e.Goal = p.decidingGoal(c, e.Decision, node)
 	p.explainFaults(&e)
 	return e
@@ -113,17 +113,17 @@ func (p *pass) explainOnNode(c *placement.Chain, node placement.NodeID) Explanat
 // dryRun runs the stages for one chain, and records their checks. If node is not "", only that node is considered
 // as the victim or the target.
 func (p *pass) dryRun(c *placement.Chain, node placement.NodeID) Explanation {
-	p.trace, p.plan = &trace{node: node}, Plan{}
-	delete(p.decided, c.ID)
+	p.trace, p.plan = &checkTrace{onlyNode: node}, Plan{}
+	delete(p.decidedChains, c.ID)
 	p.explain(c)
 	p.withdrawEvictions()
 	e := Explanation{Chain: c.ID, Action: ActionNone, Gates: p.trace.checks}
-	for _, desc := range p.trace.failed {
-		if desc.change != "" && !slices.Contains(e.WouldChange, desc.change) {
-			e.WouldChange = append(e.WouldChange, desc.change)
+	for _, desc := range p.trace.failedTexts {
+		if desc.remedy != "" && !slices.Contains(e.WouldChange, desc.remedy) {
+			e.WouldChange = append(e.WouldChange, desc.remedy)
 		}
 	}
-	e.conclude(p, c)
+	e.setActionAndText(p, c)
 	return e
 }
 
@@ -133,7 +133,7 @@ func (p *pass) explain(c *placement.Chain) {
 		p.explainInPool(c)
 		return
 	}
-	if !p.check(GateRestoreGuard, p.view.RestoreGuard == nil, p.guardText) {
+	if !p.check(GateRestoreGuard, p.view.RestoreGuard == nil, p.restoreGuardText) {
 		return
 	}
 	for _, stage := range []struct {
@@ -152,7 +152,7 @@ func (p *pass) explain(c *placement.Chain) {
 		{placement.CauseOwner, p.examineOwner},
 	} {
 		p.trace.cause = stage.cause
-		if stage.examine(c); p.trace.done || p.decided[c.ID] {
+		if stage.examine(c); p.trace.done || p.decidedChains[c.ID] {
 			return
 		}
 	}
@@ -171,17 +171,18 @@ func (p *pass) explainFreeze(c *placement.Chain) {
 
 func (p *pass) explainForced(c *placement.Chain) {
 	for i := range p.view.Forced {
-		if f := &p.view.Forced[i]; f.Chain == c.ID && p.Now < f.Expires && !p.decided[c.ID] {
+		if f := &p.view.Forced[i]; f.Chain == c.ID && p.Now < f.Expires && !p.decidedChains[c.ID] {
 			p.examineForced(c, f)
 		}
 	}
 }
 
-// conclude sets the action and the text.
-func (e *Explanation) conclude(p *pass, c *placement.Chain) {
+// setActionAndText fills in the explanation from the pass's decision, or from the first failed check if there is no
+// decision.
+func (e *Explanation) setActionAndText(p *pass, c *placement.Chain) {
 	if len(p.plan.Decisions) == 0 {
 		e.Text = "there is nothing to do"
-		// The first failed check is that of the stage with the highest priority.
+		// Stages run in order of priority, so the first failed check is the most important one.
 		if i := slices.IndexFunc(e.Gates, func(g Gate) bool { return !g.Pass }); i >= 0 {
 			e.Text = p.purposeText(c, e.Gates[i].Cause) + e.Gates[i].Text
 		}
@@ -219,11 +220,11 @@ func (p *pass) decidingGoal(c *placement.Chain, d *placement.Decision, node plac
 	case p.view.Missing(c) > 0:
 		if node == "" {
 			node, _, _ = p.bestTarget(c, targetQuery{
-				cause: placement.CauseRepair, budgeted: true, ignoreRoom: true,
+				cause: placement.CauseRepair, alreadyBudgeted: true, ignoreRoom: true,
 			}, placement.NoScore)
 		}
 	default:
-		from, _ = p.victim(c)
+		from, _ = p.pickVictim(c)
 		if node = cmp.Or(node, from); node != from {
 			from = p.holderToReplace(c, node, from)
 			other = from
@@ -256,7 +257,7 @@ func (p *pass) rateHolders(c *placement.Chain) []NodeRating {
 	var list []NodeRating
 	for i := range c.Holders {
 		node := c.Holders[i].Node
-		s := p.rate(c, node)
+		s := p.rateNode(c, node)
 		if s.Why, s.Eligible = p.mayHold(c, node); !s.Eligible {
 			s.Code = placement.IneligibleTarget
 		}
@@ -271,12 +272,12 @@ func (p *pass) rateCandidates(c *placement.Chain) []NodeRating {
 	drain, constraint := p.index.mustMove(c)
 	victim := placement.NodeID("")
 	if !drain && !constraint && p.view.Missing(c) <= 0 { // only the rebalancer would look for a node
-		victim, _ = p.victim(c)
+		victim, _ = p.pickVictim(c)
 	}
 	p.view.Nodes.Ascend("", func(id placement.NodeID, _ *placement.Node) bool {
 		if c.Holder(id) == nil {
-			s := p.rate(c, id)
-			v := p.admit(c, targetQuery{cause: placement.CauseRepair}, id)
+			s := p.rateNode(c, id)
+			v := p.checkTarget(c, targetQuery{cause: placement.CauseRepair}, id)
 			if v.OK() {
 				v = p.view.MayReturn(c, victim, id)
 			}
@@ -299,9 +300,10 @@ func (p *pass) rateCandidates(c *placement.Chain) []NodeRating {
 	return list
 }
 
-// rate returns a node's score for the chain, with its components. If [pass.shownScore] shows the fitness instead,
-// the fitness is appended as a component, and its lowest part is named as the limiting one.
-func (p *pass) rate(c *placement.Chain, node placement.NodeID) NodeRating {
+// rateNode returns a node's score for the chain, with the score's components. If [pass.shownScore] differs from the
+// score, the shown value is appended as the component "fitness". The lowest component of the fitness is then
+// reported as limiting.
+func (p *pass) rateNode(c *placement.Chain, node placement.NodeID) NodeRating {
 	s := NodeRating{Node: node, Score: p.score(c, node)}
 	if p.scores != nil {
 		s.Axes, s.Limiting = p.scores.Axes(c.ID, node)

@@ -9,15 +9,15 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// sampleMax is how many chains ExplainNode examines on the node, and as many elsewhere.
-const sampleMax = 200
+// explainedChainsMax limits each of ExplainNode's two samples: chains with a copy on the node, and chains without.
+const explainedChainsMax = 200
 
-// NodeExplanation says why a node gets copies or not, and whether it keeps those that it
-// has. Its groups cover the first chains by id, the largest group first.
+// NodeExplanation says why a node does or does not get copies, and whether it keeps its current copies. It covers a
+// sample of chains, those with the lowest ids. Each list of groups is sorted by size, the largest first.
 type NodeExplanation struct {
 	Node   placement.NodeID
-	Open   bool         // it may get copies of some chains
-	Text   string       // why not, or why it gets few
+	Open   bool         // the node may get copies of some chains
+	Text   string       // why the node gets no copies, or few
 	Held   []ChainGroup // chains with a copy on the node
 	Others []ChainGroup // chains without one
 }
@@ -26,15 +26,15 @@ type NodeExplanation struct {
 type ChainGroup struct {
 	Chains  int
 	Action  Action
-	Cause   placement.Cause // of the action, or of the failed check
+	Cause   placement.Cause // the cause of the action, or of the failed check
 	Gate    string          // the check that failed first; "" = none
-	Code    placement.Code  // why the node is not eligible; "" = it is
+	Code    placement.Code  // why the node is not eligible; "" = eligible
 	Example placement.ChainID
-	Text    string // of the example
+	Text    string // the explanation for the Example chain
 }
 
-// ExplainNode explains many pairs of the node and a chain, like [ExplainPair], and groups
-// them. ok is false if the node does not exist.
+// ExplainNode runs [ExplainPair] for the node and a sample of chains, and groups similar results. ok is false if
+// the node does not exist.
 func ExplainNode(in Input, node placement.NodeID) (e NodeExplanation, ok bool) {
 	n := in.View.Node(node)
 	if n == nil {
@@ -45,7 +45,7 @@ func ExplainNode(in Input, node placement.NodeID) (e NodeExplanation, ok bool) {
 	if n.HasAdapter() {
 		empty.Spec.Acks = new(0)
 	}
-	if v := in.View.EligibleTarget(&empty, node); !v.OK() { // so it gets no copy of any chain
+	if v := in.View.EligibleTarget(&empty, node); !v.OK() { // the node cannot take even an empty chain
 		e.Open, e.Text = false, v.Detail
 	}
 	p := newDryRunPass(in)
@@ -54,15 +54,15 @@ func ExplainNode(in Input, node placement.NodeID) (e NodeExplanation, ok bool) {
 	in.View.ChainsOn(node, func(c *placement.Chain, _ *placement.Holder) bool {
 		p.addToGroup(&held, c, node)
 		examined++
-		return examined < sampleMax
+		return examined < explainedChainsMax
 	})
 	examined = 0
 	in.View.Chains.Ascend("", func(_ placement.ChainID, c *placement.Chain) bool {
-		if unlessPooled(c) != nil && c.Holder(node) == nil && e.Open {
+		if nilIfPooled(c) != nil && c.Holder(node) == nil && e.Open {
 			p.addToGroup(&others, c, node)
 			examined++
 		}
-		return examined < sampleMax && e.Open
+		return examined < explainedChainsMax && e.Open
 	})
 	e.Held, e.Others = held.list, others.list
 	for _, list := range [][]ChainGroup{e.Held, e.Others} {
@@ -77,14 +77,14 @@ func ExplainNode(in Input, node placement.NodeID) (e NodeExplanation, ok bool) {
 // lowScoreText says why a node scores below the chain's floor, or returns "" if it does not.
 func (p *pass) lowScoreText(c *placement.Chain, node placement.NodeID) string {
 	score, floor := p.shownScore(c, node), p.view.Config.FloorFor(c.Spec)
-	if !p.belowFloor(c, score) {
+	if !p.isBelowFloor(c, score) {
 		return ""
 	}
-	return fmt.Sprintf("it scores %s for chain %s%s, and copies leave nodes below %v (score_floor)", rounded(score),
+	return fmt.Sprintf("it scores %s for chain %s%s, and copies leave nodes below %v (score_floor)", formatScore(score),
 		c.ID, p.limitingText(c, node), floor)
 }
 
-// fewOwnedText says what keeps a node from taking over chains from nodes that own more, or returns "".
+// fewOwnedText explains why a node that owns few chains gets no hand-overs from nodes that own more, or returns "".
 func (p *pass) fewOwnedText(n *placement.Node) (text string) {
 	v, examined := p.view, 0
 	if !v.NodesOwn() {
@@ -94,18 +94,18 @@ func (p *pass) fewOwnedText(n *placement.Node) (text string) {
 	v.ChainsOn(n.ID, func(c *placement.Chain, _ *placement.Holder) bool {
 		if o := v.Owner(c.ID); !o.Vacant() && v.OwnedOn(o.Node).Len() > owned+1 {
 			r := p.newRuling(proposal{kind: balancingOwners, chain: c, from: o.Node, to: n.ID})
-			r.hold, r.retryAt = p.ownerHold(c, n, float64(owned*len(p.index.nodes.open))/float64(v.Owners.Len()))
-			if r.hold != relief.NotHeld {
-				text = r.holdText().text
+			r.refillHold, r.retryAt = p.handOverHold(c, n, float64(owned*len(p.index.nodes.openNodes))/float64(v.Owners.Len()))
+			if r.refillHold != relief.NotHeld {
+				text = r.refillHoldText().text
 			}
 		}
 		examined++
-		return text == "" && examined < sampleMax
+		return text == "" && examined < explainedChainsMax
 	})
 	return text
 }
 
-// chainGroups collects groups. keys has an entry for each one in list.
+// chainGroups collects chains by explanation. keys[i] is the key of list[i].
 type chainGroups struct {
 	list []ChainGroup
 	keys []groupKey
@@ -113,12 +113,12 @@ type chainGroups struct {
 
 // groupKey is what the chains of a group have in common.
 type groupKey struct {
-	action    Action
-	cause     placement.Cause
-	gate      string
-	code      placement.Code
-	outlook   lossOutlook
-	ownerAway bool // the owner does not answer
+	action           Action
+	cause            placement.Cause
+	failedCheck      string
+	code             placement.Code
+	forecast         repairForecast
+	ownerUnreachable bool // the owner does not answer
 }
 
 // addToGroup adds c to the group with the same explanation for node.
@@ -131,10 +131,10 @@ func (p *pass) addToGroup(groups *chainGroups, c *placement.Chain, node placemen
 	if i := slices.IndexFunc(e.Gates, func(x Gate) bool { return !x.Pass }); i >= 0 && e.Decision == nil {
 		g.Gate, g.Cause = e.Gates[i].Name, e.Gates[i].Cause
 	}
-	key := groupKey{action: g.Action, cause: g.Cause, gate: g.Gate, code: g.Code}
+	key := groupKey{action: g.Action, cause: g.Cause, failedCheck: g.Gate, code: g.Code}
 	if g.Code == "" && (g.Gate == GatePinned || g.Gate == GateDesired) { // these texts tell of unreachable nodes
-		key.outlook = p.outlook(c)
-		key.ownerAway = p.ownerAwayText(c) != ""
+		key.forecast = p.forecastRepair(c)
+		key.ownerUnreachable = p.ownerAwayText(c) != ""
 	}
 	if i := slices.Index(groups.keys, key); i >= 0 {
 		groups.list[i].Chains++

@@ -31,8 +31,8 @@ func goalScoresOf(s Scores) *goalScores {
 type absoluteScorer interface {
 	// Fitness returns how fit node is for chain, or NoScore.
 	Fitness(chain placement.ChainID, node placement.NodeID) placement.Score
-	// ScoredBy reports whether the copy of chain on node has a better node only because a user's score is low.
-	// source names who pushed that score, or is "" for a [Custom] score.
+	// ScoredBy reports whether a user's low score is the only reason to move the chain's copy off the node. It also
+	// returns the source that pushed the score, or "" for a [Custom] score.
 	ScoredBy(chain placement.ChainID, node placement.NodeID) (source string, ok bool)
 	// OwnerScore returns [placement.View.OwnerScore].
 	OwnerScore() ownerScoreFunc
@@ -41,11 +41,11 @@ type absoluteScorer interface {
 // swapFinder finds moves that help only in combination with other moves.
 type swapFinder interface {
 	// Swaps calls try with swaps that even out two nodes, the best first, until try returns true. The first chain
-	// moves to the other node, and the second chain moves the opposite way. score expresses the gain as the score of a
-	// copy that would gain as much by a single move. copies returns a node's candidates.
+	// moves from the source to the target, and the second chain moves the opposite way. The swap's gain is passed as a
+	// score, so that the floor and the gap apply. The copies function lists a node's candidates.
 	Swaps(copies func(placement.NodeID) []*placement.Chain, try func(first, second *placement.Chain, from, to placement.NodeID, score float64) bool)
-	// Outsized calls try with copies that alone overload their node, and with larger nodes, until it
-	// returns true.
+	// Outsized finds copies that overload their node all by themselves. It calls try with each such copy and a larger
+	// node, until try returns true.
 	Outsized(copies func(placement.NodeID) []*placement.Chain, try func(c *placement.Chain, from, to placement.NodeID, score float64) bool)
 }
 
@@ -69,18 +69,18 @@ const Urgent = 1e9
 // nodeComparer compares nodes as places for one copy of a chain. In each method, from is the copy's current node,
 // or "" for a new copy.
 type nodeComparer interface {
-	// Outranked reports whether a copy could not stay on node, because another node, busy or not, is better on a
-	// higher-priority goal than even load.
+	// Outranked reports whether some other node, busy or not, beats the given node on a higher-priority goal than even
+	// load. If so, the copy could not stay on the given node.
 	Outranked(chain placement.ChainID, from, node placement.NodeID) bool
 	// Spreads reports whether moving the copy to node keeps the chain at least as well spread over zones and racks.
 	Spreads(chain placement.ChainID, from, node placement.NodeID) bool
-	// Cramped returns the nodes that could hold the copy if other copies left, and where it would share fewer zones or
-	// racks than on the baseline node ("" = no such condition). The best come first.
+	// Cramped returns the nodes that lack only room for the copy, the best first. If a baseline node is given, they
+	// must also spread the chain over zones and racks better than the baseline does.
 	Cramped(chain placement.ChainID, from, baseline placement.NodeID) []placement.NodeID
 	// Withheld returns the hold that keeps the copy from moving to a better node, and when that hold ends.
 	Withheld(chain placement.ChainID, from, node placement.NodeID) (relief.Hold, placement.Time)
-	// Contrast compares node with other or, if that is "", with the best other node. It leaves the
-	// name of the goal empty.
+	// Contrast returns the score component that decides between two nodes. If the second node is "", the best other
+	// node is used. The result's Goal field is left empty.
 	Contrast(chain placement.ChainID, from, node, other placement.NodeID) DecidingGoal
 }
 
@@ -112,8 +112,8 @@ func (a Axis) Goal() string {
 	return GoalLevel
 }
 
-// fromUser reports whether the score component is a score that a user has supplied.
-func (a Axis) fromUser() bool { return a.Name == CustomAxis || a.Name == "pushed" }
+// isFromUser reports whether the score component is a score that a user has supplied.
+func (a Axis) isFromUser() bool { return a.Name == CustomAxis || a.Name == "pushed" }
 
 // LoadCapacities returns a function that gives a node's capacity for load, relative to the mean of the given nodes.
 // It uses the declared load capacities, and a node without one counts as average. If no node declares one, it uses

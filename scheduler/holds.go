@@ -11,7 +11,7 @@ func (r *ruling) checkHolds() {
 	r.check(GateRestoreGuard, allMoves&^balancingOwners, func() bool { return v.RestoreGuard == nil })
 	r.check(GateFreeze, allMoves&^balancingOwners, func() bool { return v.Freeze == nil })
 	r.check(GatePool, copyMoves, func() bool { return p.pool.whyHeld(c) == "" })
-	r.check(GateScorer, allMoves, func() bool { return p.whyPaused() == "" })
+	r.check(GateScorer, allMoves, func() bool { return p.whyEvictionsPaused() == "" })
 
 	// The chain is not exempt from rebalancing.
 	r.check(GatePinned, allMoves, r.isUnpinned)
@@ -21,10 +21,10 @@ func (r *ruling) checkHolds() {
 	r.check(GateMove, copyMoves, func() bool { return len(c.Moves) == 0 })
 	r.check(GateDesired, copyMoves, func() bool { return c.BalanceBlocker(v.LiveCount(c), v.Missing(c)) == "" })
 	r.check(GateCopies, copyMoves, func() bool { return !p.hasTooManyCopies(c) })
-	r.check(GateLeaving, copyMoves, r.noneMustLeave)
+	r.check(GateLeaving, copyMoves, r.noCopyMustLeave)
 	r.check(GateQuarantine, copyMoves, func() bool { return c.Quarantine == nil || r.hasReached(c.Quarantine.Until) })
 
-	// The cooldown is over. Hand-overs have their own, owner_cooldown.
+	// The cooldown is over. Hand-overs use a separate setting, owner_cooldown.
 	r.check(GateCooldown, copyMoves, func() bool { return r.hasReached(v.CoolingUntil(c)) })
 	r.check(GateCooldown, handingOver|balancingOwners, func() bool {
 		return r.hasReached(v.Owner(c.ID).Since.Add(v.Config.OwnerCooldown))
@@ -37,7 +37,7 @@ func (p *pass) whyHeld(kind moveKind, c *placement.Chain) string {
 	r := ruling{proposal: proposal{kind: kind, chain: c}, p: p}
 	r.checkHolds()
 	p.wakeAt(r.retryAt)
-	return r.failed
+	return r.failedCheck
 }
 
 func (r *ruling) isUnpinned() bool {
@@ -54,15 +54,16 @@ func (r *ruling) isFullyReplicated() bool {
 	return false
 }
 
-// retryNextTick requests a retry after one tick, for an obstacle that can end without a log entry to trigger a
-// pass. Only the leader, which sets Input.Renewed, polls like this. A forecast that polled would never finish.
+// retryNextTick requests a retry after one tick. Passes are triggered by log entries, so an obstacle that can end
+// without an entry must be polled. Only the leader, which sets Input.Renewed, polls: a simulation that polled would
+// never finish.
 func (r *ruling) retryNextTick() {
 	if r.p.Renewed != nil {
 		r.retryAt = r.p.Now.Add(r.p.Config.TickInterval)
 	}
 }
 
-func (r *ruling) noneMustLeave() bool {
+func (r *ruling) noCopyMustLeave() bool {
 	drain, constraint := r.p.index.mustMove(r.chain)
 	return !drain && !constraint
 }

@@ -14,28 +14,28 @@ type chainSet = chainset.Set
 // needs a target, on which nodes accept copies. They never depend on time, load, budgets or configuration, so they
 // stay correct while the chain and the nodes do not change.
 type workIndex struct {
-	view   placement.View // the indexed state; its Nodes are the node index
+	view   placement.View // the indexed state; view.Nodes is the nodes field below
 	nodes  *nodeIndex
 	refuse refuseFunc // the scorer's Traits.Refuse; nil = nothing is refused
 
-	moveOpen         chainSet                           // chains with an open move
-	refill           chainSet                           // chains whose evict-first move still needs its new copy
-	awaited          chainSet                           // repairs that a client waits for; not in the queues below
-	repair           [repairKinds][liveMax + 1]chainSet // by kind and number of live copies
-	drain            chainSet
-	constraint       chainSet
-	excess           chainSet
-	unplaceable      chainSet // chains that need a new copy, which no node can take
-	constrainedCount int      // chains for which needsSpecialNode is true
-	customFloorCount int      // number of owned chains with a floor of their own
-	copiesOn         map[placement.NodeID]*copyIndex
+	openMoveQueue      chainSet                                       // chains with an open move
+	refillQueue        chainSet                                       // evict-first moves that still need their new copy
+	awaitedRepairQueue chainSet                                       // repairs that a client waits for
+	repairQueues       [repairKinds][repairLiveCopiesMax + 1]chainSet // other repairs, by kind and number of live copies
+	drainQueue         chainSet
+	constraintQueue    chainSet
+	excessQueue        chainSet
+	unplaceable        chainSet // chains that need a new copy, which no node can take
+	constrainedCount   int      // chains for which needsSpecialNode is true
+	customFloorCount   int      // number of owned chains with a floor of their own
+	copiesOn           map[placement.NodeID]*copyIndex
 
 	pendingChanges
 }
 
-// liveMax is the maximum number of live copies of a chain that lacks copies: one less than
-// desired, plus the victim of its open move.
-const liveMax = placement.DesiredMax
+// repairLiveCopiesMax is the most live copies that a chain can have while it needs a repair. Such a chain has at
+// most one copy fewer than desired, plus the victim of an open move.
+const repairLiveCopiesMax = placement.DesiredMax
 
 func newWorkIndex(v *placement.View, r *nodeIndex) *workIndex {
 	x := &workIndex{nodes: r, copiesOn: map[placement.NodeID]*copyIndex{}, pendingChanges: newPendingChanges()}
@@ -49,47 +49,48 @@ func (x *workIndex) setView(v *placement.View, r *nodeIndex) {
 	x.view.Nodes = r
 }
 
-// queues says in which queues a chain is.
-type queues struct {
-	moveOpen, refill, repair, drain, constraint, excess, unplaceable bool
-	balanceable                                                      bool // only the rebalancer may move the chain
-	live                                                             int
-	kind                                                             repairKind
-	awaited                                                          bool // a client waits for the repair
+// queueMembership says in which queues a chain is.
+type queueMembership struct {
+	hasOpenMove, needsRefill, needsRepair, needsDrain, breaksConstraint, hasExcess, unplaceable bool
+
+	balanceable bool // the chain needs no other work, so the rebalancer may move it
+	liveCopies  int
+	kind        repairKind
+	clientWaits bool // a client waits for the repair
 }
 
 // queuesOf returns the queues of c. nodes are the nodes of its holders.
-func (x *workIndex) queuesOf(c *placement.Chain, nodes []*placement.Node) queues {
-	q := queues{moveOpen: len(c.Moves) > 0, kind: x.kindOf(c)}
+func (x *workIndex) queuesOf(c *placement.Chain, nodes []*placement.Node) queueMembership {
+	q := queueMembership{hasOpenMove: len(c.Moves) > 0, kind: x.repairKindOf(c)}
 	for i, n := range nodes {
 		if placement.LiveOn(c, &c.Holders[i], n) {
-			q.live++
+			q.liveCopies++
 		}
 	}
 	missing := x.view.Missing(c)
-	lacks, room := missing > 0, c.HasRoom(q.live, x.view.PullingCount(c))
+	lacks, room := missing > 0, c.HasRoom(q.liveCopies, x.view.PullingCount(c))
 	drain, constraint := x.mustMoveFrom(c, nodes)
-	q.refill = lacks && refillMove(c) != nil
-	q.repair = lacks && !q.refill && room && c.HasSource(q.live)
-	if room && q.live > 0 && c.Rebalance() == nil {
-		q.drain, q.constraint = drain, constraint
+	q.needsRefill = lacks && refillMove(c) != nil
+	q.needsRepair = lacks && !q.needsRefill && room && c.HasSource(q.liveCopies)
+	if room && q.liveCopies > 0 && c.Rebalance() == nil {
+		q.needsDrain, q.breaksConstraint = drain, constraint
 	}
-	q.awaited = q.repair && c.AwaitsContent
-	if (q.repair || q.drain || q.constraint) && x.refuse == nil && !x.nodes.hasTargetFor(c) {
-		q.unplaceable, q.repair, q.awaited, q.drain, q.constraint = true, false, false, false, false
+	q.clientWaits = q.needsRepair && c.AwaitsContent
+	if (q.needsRepair || q.needsDrain || q.breaksConstraint) && x.refuse == nil && !x.nodes.hasTargetFor(c) {
+		q.unplaceable, q.needsRepair, q.clientWaits, q.needsDrain, q.breaksConstraint = true, false, false, false, false
 	}
-	q.excess = !q.moveOpen && hasSurplus(c, q.live)
-	q.balanceable = c.BalanceBlocker(q.live, missing) == placement.Accepted && room && !drain && !constraint
+	q.hasExcess = !q.hasOpenMove && hasSurplus(c, q.liveCopies)
+	q.balanceable = c.BalanceBlocker(q.liveCopies, missing) == placement.Accepted && room && !drain && !constraint
 	return q
 }
 
-// update adds a chain to its queues (sign 1), or removes it (-1). For a removal, the chain and its nodes must be as
-// they were when it was added.
-func (x *workIndex) update(c *placement.Chain, sign int) {
+// updateChain adds a chain to its queues (sign 1), or removes it (-1). For a removal, the chain and its nodes must
+// be as they were when it was added.
+func (x *workIndex) updateChain(c *placement.Chain, sign int) {
 	var buffer [nodeBufferSize]*placement.Node
-	nodes := nodesOf(x.nodes, c, buffer[:0])
+	nodes := holderNodes(x.nodes, c, buffer[:0])
 	q := x.queuesOf(c, nodes)
-	for _, s := range x.sets(q) {
+	for _, s := range x.chainSetsOf(q) {
 		updateSet(s, c.ID, sign)
 	}
 	if q.needsSpecialNode(c) {
@@ -105,27 +106,28 @@ func (x *workIndex) update(c *placement.Chain, sign int) {
 }
 
 // needsSpecialNode reports whether the chain needs a target, and has constraints or is a database.
-func (q *queues) needsSpecialNode(c *placement.Chain) bool {
-	return (len(c.Spec.Require) > 0 || c.Spec.Acks != nil) && (q.unplaceable || q.repair || q.drain || q.constraint)
+func (q *queueMembership) needsSpecialNode(c *placement.Chain) bool {
+	return (len(c.Spec.Require) > 0 || c.Spec.Acks != nil) &&
+		(q.unplaceable || q.needsRepair || q.needsDrain || q.breaksConstraint)
 }
 
-// sets returns the chain sets of the given queues.
-func (x *workIndex) sets(q queues) []*chainSet {
-	if q == (queues{balanceable: q.balanceable, live: q.live, kind: q.kind}) {
-		return nil // the case of nearly every chain
+// chainSetsOf returns the chain sets of the given queues.
+func (x *workIndex) chainSetsOf(q queueMembership) []*chainSet {
+	if q == (queueMembership{balanceable: q.balanceable, liveCopies: q.liveCopies, kind: q.kind}) {
+		return nil // fast path: nearly all chains are in no queue
 	}
 	var list []*chainSet
 	for _, x := range []struct {
 		in  bool
 		set *chainSet
 	}{
-		{q.moveOpen, &x.moveOpen},
-		{q.refill, &x.refill},
-		{q.awaited, &x.awaited},
-		{q.repair && !q.awaited, &x.repair[q.kind][min(q.live, liveMax)]},
-		{q.drain, &x.drain},
-		{q.constraint, &x.constraint},
-		{q.excess, &x.excess},
+		{q.hasOpenMove, &x.openMoveQueue},
+		{q.needsRefill, &x.refillQueue},
+		{q.clientWaits, &x.awaitedRepairQueue},
+		{q.needsRepair && !q.clientWaits, &x.repairQueues[q.kind][min(q.liveCopies, repairLiveCopiesMax)]},
+		{q.needsDrain, &x.drainQueue},
+		{q.breaksConstraint, &x.constraintQueue},
+		{q.hasExcess, &x.excessQueue},
 		{q.unplaceable, &x.unplaceable},
 	} {
 		if x.in {
@@ -141,15 +143,15 @@ type repairKind int
 const (
 	repairLarge repairKind = iota // the budgets for moves
 	repairSmall                   // a budget in bytes, for small copies
-	repairEmpty                   // none, because the copy is ready at once
+	repairEmpty                   // no budget, because an empty copy is ready at once
 	repairKinds
 )
 
-func (x *workIndex) kindOf(c *placement.Chain) repairKind {
+func (x *workIndex) repairKindOf(c *placement.Chain) repairKind {
 	switch {
 	case x.view.IsSmall(c):
 		return repairSmall
-	case c.Content == nil && x.nodes.emptyReady:
+	case c.Content == nil && x.nodes.hasEmptyReadyNode:
 		return repairEmpty
 	}
 	return repairLarge
@@ -158,18 +160,18 @@ func (x *workIndex) kindOf(c *placement.Chain) repairKind {
 // repairCount returns the number of chains in the repair queues of a kind.
 func (x *workIndex) repairCount(kind repairKind) int {
 	n := 0
-	for i := range x.repair[kind] {
-		n += x.repair[kind][i].Len()
+	for i := range x.repairQueues[kind] {
+		n += x.repairQueues[kind][i].Len()
 	}
 	return n
 }
 
 // chainsNeedingTarget returns the chains whose queues depend on which nodes are open.
 func (x *workIndex) chainsNeedingTarget() []placement.ChainID {
-	sets := []*chainSet{&x.unplaceable, &x.awaited, &x.drain, &x.constraint}
-	for kind := range x.repair {
-		for i := range x.repair[kind] {
-			sets = append(sets, &x.repair[kind][i])
+	sets := []*chainSet{&x.unplaceable, &x.awaitedRepairQueue, &x.drainQueue, &x.constraintQueue}
+	for kind := range x.repairQueues {
+		for i := range x.repairQueues[kind] {
+			sets = append(sets, &x.repairQueues[kind][i])
 		}
 	}
 	var list []placement.ChainID
@@ -182,10 +184,10 @@ func (x *workIndex) chainsNeedingTarget() []placement.ChainID {
 	return list
 }
 
-// mustMove reports whether a copy of c should leave its node because the node is draining
-// (drain), or because it may not hold the chain (constraint).
+// mustMove reports whether the chain has a copy on a draining node, and whether it has a copy on a node that
+// violates its constraints.
 func (x *workIndex) mustMove(c *placement.Chain) (drain, constraint bool) {
-	return x.mustMoveFrom(c, nodesOf(x.nodes, c, nil))
+	return x.mustMoveFrom(c, holderNodes(x.nodes, c, nil))
 }
 
 // mustMoveFrom is mustMove for a caller that has the nodes of the holders.
@@ -196,7 +198,7 @@ func (x *workIndex) mustMoveFrom(c *placement.Chain, nodes []*placement.Node) (d
 		case h.Phase != placement.Ready || h.Lost:
 		case n.Draining():
 			drain = true
-		case n != nil && x.nodes.admitsAll(c) && x.refuse == nil: // it may hold the chain
+		case n != nil && x.nodes.allNodesSuit(c) && x.refuse == nil: // fast path: every node may hold the chain
 		default:
 			_, ok := mayHold(&x.view, x.refuse, c, h.Node)
 			constraint = constraint || !ok

@@ -8,9 +8,10 @@ import (
 
 // The functions of this file say in words what will become of a copy whose node does not answer.
 
-// nextLoss returns the node whose unreachable copy of c is the next to count as lost, and when. node is "" if
-// there is none. Only the outcome for that copy is known, because its replacement may take the last free node.
-func (p *pass) nextLoss(c *placement.Chain) (node placement.NodeID, due placement.Time) {
+// nextCopyLoss returns the chain's unreachable holder whose copy will be the first to count as lost, and the time
+// of that loss. The node is "" if there is no such holder. Later losses are not predicted, because the first repair
+// may take the last free node.
+func (p *pass) nextCopyLoss(c *placement.Chain) (node placement.NodeID, due placement.Time) {
 	for i := range c.Holders {
 		h := &c.Holders[i]
 		n := p.view.Node(h.Node)
@@ -38,7 +39,7 @@ func (p *pass) lossText(c *placement.Chain, node placement.NodeID, due placement
 	}
 	desc := checkText{
 		text:   fmt.Sprintf("node %s %s, and its copy counts as lost if %s", node, state, condition),
-		change: fmt.Sprintf("node %s is back, or %s have passed", node, left),
+		remedy: fmt.Sprintf("node %s is back, or %s have passed", node, left),
 	}
 	if p.view.Missing(c) != 0 { // a missing copy gets the next free node, and a surplus copy is not replaced
 		return desc
@@ -49,15 +50,15 @@ func (p *pass) lossText(c *placement.Chain, node placement.NodeID, due placement
 		return desc
 	}
 	desc.text += ", but cannot be replaced then: " + obstacle.text
-	desc.change = obstacle.change
-	if c.HasSource(p.view.LiveCount(c)) { // else the obstacle names the nodes that must be back
-		desc.change = fmt.Sprintf("node %s is back, or %s", node, obstacle.change)
+	desc.remedy = obstacle.remedy
+	if c.HasSource(p.view.LiveCount(c)) { // without a source, the remedy already names the nodes
+		desc.remedy = fmt.Sprintf("node %s is back, or %s", node, obstacle.remedy)
 	}
 	return desc
 }
 
-// ownerAwayText returns a clause that says when an unreachable owner of c loses the chain, or "". Without it, the
-// time until the repair would read as the time of the outage.
+// ownerAwayText returns a clause that says when the chain's unreachable owner loses its ownership, or "". The
+// clause keeps operators from thinking that the outage lasts until the repair.
 func (p *pass) ownerAwayText(c *placement.Chain) string {
 	o := p.view.Owner(c.ID)
 	if o == nil {
@@ -70,20 +71,20 @@ func (p *pass) ownerAwayText(c *placement.Chain) string {
 		o.Node, briefDuration(p.view.LeaseMax))
 }
 
-// lossOutlook classifies what will happen to a chain's unreachable copy. It groups chains with a similar
+// repairForecast classifies what will happen to a chain's unreachable copy. It groups chains with a similar
 // [pass.lossText].
-type lossOutlook int
+type repairForecast int
 
 const (
-	allReachable  lossOutlook = iota
-	lossUndecided             // whether the copy is replaced depends on another copy
+	allReachable  repairForecast = iota
+	lossUndecided                // whether the copy is replaced depends on another copy
 	lossReplaced
 	lossRemains
 )
 
-// outlook returns what will become of the copy of c that is the next to count as lost.
-func (p *pass) outlook(c *placement.Chain) lossOutlook {
-	node, due := p.nextLoss(c)
+// forecastRepair returns what will become of the copy of c that is the next to count as lost.
+func (p *pass) forecastRepair(c *placement.Chain) repairForecast {
+	node, due := p.nextCopyLoss(c)
 	switch {
 	case node == "":
 		return allReachable
@@ -103,28 +104,28 @@ func (p *pass) repairObstacle(c *placement.Chain, node placement.NodeID, due pla
 	c = c.Clone()
 	c.Holder(node).Lost = true
 
-	// The rules read the time of the view, while the texts count down from that of the pass.
+	// Advance only the view's time, which the checks read. The texts still count down from the pass's time.
 	view := *p.view
 	view.Now = max(due, p.Now)
 	then := *p
 	then.view = &view
-	then.trace = nil // every node counts, also in an explanation for one node
+	then.trace = nil // consider all nodes, even when explaining a single node
 
 	live := view.LiveCount(c)
-	query := targetQuery{cause: placement.CauseRepair, budgeted: true}
-	_, hasTarget := then.leastLoaded(c, query)
+	query := targetQuery{cause: placement.CauseRepair, alreadyBudgeted: true}
+	_, hasTarget := then.leastLoadedTarget(c, query)
 	switch {
 	case !c.HasSource(live):
 		return sourceText(c, live), true
 	case !hasTarget:
 		none := then.targetText(c, query)
 		query.ignoreRoom = true
-		if _, onlyFull := then.leastLoaded(c, query); onlyFull && p.goals != nil && view.Config.BalanceMovesMax > 0 {
+		if _, onlyFull := then.leastLoadedTarget(c, query); onlyFull && p.goals != nil && view.Config.BalanceMovesMax > 0 {
 			none.text += "; the scheduler makes room if it can move other copies away"
 		}
 		return none, true
 	case view.RepairPaused(c, live) && view.Now < view.RepairPause.Until:
-		return p.pauseText(live), true
+		return p.repairPauseText(live), true
 	case c.Quarantined(view.Now):
 		return p.quarantineText(c), true
 	}

@@ -2,8 +2,8 @@ package scheduler
 
 import "github.com/holdfast-cluster/holdfast/placement"
 
-// NextOwner returns the node that should own c in place of the present owner, for an operator
-// who names none. If no other node can, the verdict says why.
+// NextOwner picks the chain's next owner when an operator requests a hand-over without naming a node. If no other
+// node can own the chain, the second result says why.
 func NextOwner(v *placement.View, c *placement.Chain, down placement.ServiceDown) (placement.NodeID, placement.Verdict) {
 	o := v.Owner(c.ID)
 	switch {
@@ -12,12 +12,12 @@ func NextOwner(v *placement.View, c *placement.Chain, down placement.ServiceDown
 	case o.Vacant():
 		return "", placement.Refuse(placement.NoOwner, "chain %s has no owner now: %s", c.ID, v.WhyVacant(c))
 	}
-	size := ownerSizes(v)
+	size := ownerCapacities(v)
 	next := v.Successor(c, func(n *placement.Node) int {
 		if down.On(n) {
 			return -1
 		}
-		return size.relative(n, ownedOn(v, n.ID)+ownedPart(v, c))
+		return size.loadPerCapacity(n, ownerLoadOn(v, n.ID)+ownershipLoad(v, c))
 	})
 	if next != nil {
 		return next.ID, placement.Verdict{}

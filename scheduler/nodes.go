@@ -10,25 +10,25 @@ import (
 // nodeIndex is a table of a view's nodes with constant-time lookup, because planning looks
 // up several nodes per chain.
 type nodeIndex struct {
-	ids     []placement.NodeID // sorted
-	nodes   []*placement.Node  // in the same order
-	indexOf map[placement.NodeID]int
-	open    []placement.NodeID // nodes that may get copies, not considering capacity, budgets and requirements
-	owners  []placement.NodeID // the open nodes that can own chains
+	ids            []placement.NodeID // sorted
+	nodes          []*placement.Node  // in the same order
+	indexOf        map[placement.NodeID]int
+	openNodes      []placement.NodeID // nodes that may get copies, not considering capacity, budgets and requirements
+	possibleOwners []placement.NodeID // the open nodes that can own chains
 
-	zones     []int // by node: a number for its zone
-	zoneCount int
+	zoneIndexes []int // the index of each node's zone
+	zoneCount   int
 
-	emptyReady  bool // some node needs no task for an empty copy
-	hasAdapters bool // some node has an adapter
+	hasEmptyReadyNode bool // on some node, an empty copy is ready at once, without a task
+	hasAdapters       bool // some node has an adapter
 
 	suitableCache map[requirements][]placement.NodeID // the results of suitableNodes
 }
 
 // requirements is what a chain requires of its nodes.
 type requirements struct {
-	require string // expressions, joined by newlines
-	adapter bool
+	require      string // expressions, joined by newlines
+	needsAdapter bool
 }
 
 func indexNodes(v *placement.View) *nodeIndex {
@@ -40,15 +40,15 @@ func indexNodes(v *placement.View) *nodeIndex {
 		if _, known := zones[n.Zone]; !known {
 			zones[n.Zone], r.zoneCount = r.zoneCount, r.zoneCount+1
 		}
-		r.zones = append(r.zones, zones[n.Zone])
+		r.zoneIndexes = append(r.zoneIndexes, zones[n.Zone])
 		r.indexOf[id] = len(r.ids)
 		r.ids, r.nodes = append(r.ids, id), append(r.nodes, n)
-		r.emptyReady = r.emptyReady || n.EmptyReady()
+		r.hasEmptyReadyNode = r.hasEmptyReadyNode || n.EmptyReady()
 		r.hasAdapters = r.hasAdapters || n.HasAdapter()
 		if n.Open() {
-			r.open = append(r.open, id)
+			r.openNodes = append(r.openNodes, id)
 			if n.CanOwn() {
-				r.owners = append(r.owners, id)
+				r.possibleOwners = append(r.possibleOwners, id)
 			}
 		}
 		return true
@@ -74,20 +74,21 @@ func (r *nodeIndex) Ascend(pivot placement.NodeID, visit func(placement.NodeID, 
 	}
 }
 
-// admitsAll reports whether every node satisfies the requirements of c, without looking at any.
-func (r *nodeIndex) admitsAll(c *placement.Chain) bool {
+// allNodesSuit is a fast check that every node satisfies the chain's requirements. If it returns false, the nodes
+// must be checked one by one.
+func (r *nodeIndex) allNodesSuit(c *placement.Chain) bool {
 	return len(c.Spec.Require) == 0 && c.Spec.Acks == nil && !r.hasAdapters
 }
 
 // suitableNodes returns the open nodes that satisfy the requirements of c.
 func (r *nodeIndex) suitableNodes(c *placement.Chain) []placement.NodeID {
-	if r.admitsAll(c) {
-		return r.open
+	if r.allNodesSuit(c) {
+		return r.openNodes
 	}
 	key := requirements{strings.Join(c.Spec.Require, "\n"), c.Spec.Acks != nil}
 	list, known := r.suitableCache[key]
 	if !known {
-		list = slices.DeleteFunc(slices.Clone(r.open), func(id placement.NodeID) bool {
+		list = slices.DeleteFunc(slices.Clone(r.openNodes), func(id placement.NodeID) bool {
 			n, _ := r.Get(id)
 			return !n.Suits(c.Spec) || slices.ContainsFunc(c.Spec.Require, func(expr string) bool { return !n.Matches(expr) })
 		})
@@ -106,21 +107,22 @@ func (r *nodeIndex) hasTargetFor(c *placement.Chain) bool {
 	return slices.ContainsFunc(list, func(id placement.NodeID) bool { return c.Holder(id) == nil })
 }
 
-// sameZones reports whether both indexes have the same nodes, in the same zones, and the same
+// hasSameZones reports whether both indexes have the same nodes, in the same zones, and the same
 // open ones.
-func (r *nodeIndex) sameZones(o *nodeIndex) bool {
-	return r == o || slices.Equal(r.ids, o.ids) && slices.Equal(r.open, o.open) && slices.Equal(r.zones, o.zones)
+func (r *nodeIndex) hasSameZones(o *nodeIndex) bool {
+	return r == o || slices.Equal(r.ids, o.ids) && slices.Equal(r.openNodes, o.openNodes) &&
+		slices.Equal(r.zoneIndexes, o.zoneIndexes)
 }
 
-// byNode is a table with a value for each node, which a pass may change.
-type byNode[T any] struct {
+// perNodeTable is a table with a value for each node, which a pass may change.
+type perNodeTable[T any] struct {
 	*nodeIndex
 	list []T
 }
 
-// copyByNode copies a table, which may be nil, into a byNode for the given nodes.
-func copyByNode[T any](nodes *nodeIndex, t placement.Table[placement.NodeID, T]) byNode[T] {
-	u := byNode[T]{nodes, make([]T, nodes.Len())}
+// copyByNode copies a table, which may be nil, into a perNodeTable for the given nodes.
+func copyByNode[T any](nodes *nodeIndex, t placement.Table[placement.NodeID, T]) perNodeTable[T] {
+	u := perNodeTable[T]{nodes, make([]T, nodes.Len())}
 	if t != nil {
 		t.Ascend("", func(id placement.NodeID, x T) bool {
 			if i, known := nodes.indexOf[id]; known {
@@ -132,14 +134,14 @@ func copyByNode[T any](nodes *nodeIndex, t placement.Table[placement.NodeID, T])
 	return u
 }
 
-func (u byNode[T]) Get(id placement.NodeID) (x T, ok bool) {
+func (u perNodeTable[T]) Get(id placement.NodeID) (x T, ok bool) {
 	if i, ok := u.indexOf[id]; ok {
 		return u.list[i], true
 	}
 	return x, false
 }
 
-func (u byNode[T]) Ascend(pivot placement.NodeID, visit func(placement.NodeID, T) bool) {
+func (u perNodeTable[T]) Ascend(pivot placement.NodeID, visit func(placement.NodeID, T) bool) {
 	u.nodeIndex.Ascend(pivot, func(id placement.NodeID, _ *placement.Node) bool {
 		return visit(id, u.list[u.indexOf[id]])
 	})

@@ -10,13 +10,14 @@ import (
 
 // The functions of this file say in words why nodes suit a chain or not.
 
-// limitingText returns what lowers the score of a node for c most, in parentheses, or "".
+// limitingText describes, in parentheses, the component that most lowers the node's score for the chain, or returns
+// "".
 func (p *pass) limitingText(c *placement.Chain, node placement.NodeID) string {
-	s := p.rate(c, node)
+	s := p.rateNode(c, node)
 	return inParentheses(componentText(componentNamed(s.Axes, s.Limiting)))
 }
 
-// inParentheses returns words in the form in which they follow others, or "" if there are none.
+// inParentheses returns " (words)", or "" for an empty string.
 func inParentheses(words string) string {
 	if words == "" {
 		return ""
@@ -43,13 +44,13 @@ func componentText(a Axis) string {
 	return a.Name + ": " + a.Input
 }
 
-// reasonsMax is how many reasons for refusing nodes a text lists.
+// reasonsMax limits how many different reasons targetText lists for refusing nodes.
 const reasonsMax = 4
 
-// targetText describes why nodes are refused as targets. Equal reasons are counted.
+// targetText names a node that can take the copy, or else lists why the nodes are refused, grouped by reason.
 func (p *pass) targetText(c *placement.Chain, query targetQuery) checkText {
 	list := checkText{
-		value: "no node", limit: "1 eligible node", change: "one of these nodes can take a copy, or there is another node",
+		value: "no node", limit: "1 eligible node", remedy: "one of these nodes can take a copy, or there is another node",
 	}
 	type group struct {
 		why   string
@@ -57,8 +58,8 @@ func (p *pass) targetText(c *placement.Chain, query targetQuery) checkText {
 	}
 	var groups []group
 	p.view.Nodes.Ascend("", func(id placement.NodeID, _ *placement.Node) bool {
-		v := p.admit(c, query, id)
-		if p.ignores(c, id) || v.Code == placement.AlreadyHolder {
+		v := p.checkTarget(c, query, id)
+		if p.skipsNode(c, id) || v.Code == placement.AlreadyHolder {
 			return true
 		}
 		if v.OK() && query.cause != placement.CauseBalance && p.isAvoidableLastResort(c, query, id) {
@@ -81,7 +82,7 @@ func (p *pass) targetText(c *placement.Chain, query targetQuery) checkText {
 	}
 	if groups == nil {
 		list.text = fmt.Sprintf("there are too few nodes: each of the %d has a copy already, and %d copies are desired", p.view.Nodes.Len(), c.Spec.Desired)
-		list.change = "there are more nodes, or fewer copies are desired"
+		list.remedy = "there are more nodes, or fewer copies are desired"
 		return list
 	}
 	slices.SortStableFunc(groups, func(a, b group) int { return len(b.nodes) - len(a.nodes) })
@@ -97,8 +98,8 @@ func (p *pass) targetText(c *placement.Chain, query targetQuery) checkText {
 	return list
 }
 
-// refusalText rewords a verdict for operators: why the node gets no copy of the chain. The result is meant to
-// follow the node's name.
+// refusalText tells operators why the node gets no copy of the chain, given the result of [pass.checkTarget]. The
+// text is phrased to follow the node's name.
 func (p *pass) refusalText(c *placement.Chain, from, node placement.NodeID, v placement.Verdict) string {
 	i := slices.IndexFunc(c.Backoffs, func(b placement.Backoff) bool { return b.Node == node && p.Now < b.Until })
 	switch n, u := p.view.Node(node), p.view.Usage(node); {

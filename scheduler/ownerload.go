@@ -10,34 +10,36 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// ownedOn returns the load by which owners are compared: the number of chains that a node owns or, once loads are
+// ownerLoadOn returns the load by which owners are compared: the number of chains that a node owns or, once loads are
 // measured, the weight of all its copies.
-func ownedOn(v *placement.View, node placement.NodeID) int {
+func ownerLoadOn(v *placement.View, node placement.NodeID) int {
 	if v.Loads.Chains == nil {
 		return v.OwnedOn(node).Len()
 	}
 	return int(v.Weight(node))
 }
 
-// ownedPart returns by how much ownedOn rises for the next owner of c.
-func ownedPart(v *placement.View, c *placement.Chain) int {
+// ownershipLoad returns the load that a node gains by becoming the chain's owner, in the unit of ownerLoadOn.
+func ownershipLoad(v *placement.View, c *placement.Chain) int {
 	if v.Loads.Chains == nil {
 		return 1
 	}
 	if l, ok := v.Measured(c.ID); ok {
 		return int(v.Loads.OwnerWeight(l))
 	}
-	return int(declaredPart(c)) // so that the new owners in one plan are spread
+	return int(declaredOwnerWeight(c)) // an estimate, so that one plan spreads unmeasured chains over the nodes
 }
 
-// declaredPart is [placement.Loads.OwnerWeight] for a chain whose load is not measured.
-func declaredPart(c *placement.Chain) int64 { return c.Spec.Weight - c.Spec.Weight/10 }
+// declaredOwnerWeight is [placement.Loads.OwnerWeight] for a chain whose load is not measured.
+func declaredOwnerWeight(c *placement.Chain) int64 { return c.Spec.Weight - c.Spec.Weight/10 }
 
-// nodeSizes has the load capacities of nodes, relative to their mean. A node that is missing has the size 1.
-type nodeSizes map[NodeID]float64
+// nodeCapacities holds the load capacities of nodes, relative to their mean. A node without an entry has capacity
+// 1.
+type nodeCapacities map[NodeID]float64
 
-// ownerSizes returns the sizes of the nodes that can own chains. Disks do not count, because owning takes no space.
-func ownerSizes(v *placement.View) nodeSizes {
+// ownerCapacities returns the load capacities of the nodes that can own chains. Disk sizes are ignored, because
+// owning takes no space.
+func ownerCapacities(v *placement.View) nodeCapacities {
 	var declared []*placement.Node
 	v.Nodes.Ascend("", func(_ NodeID, n *placement.Node) bool {
 		if n.LoadCapacity > 0 && n.CanOwn() {
@@ -45,7 +47,7 @@ func ownerSizes(v *placement.View) nodeSizes {
 		}
 		return true
 	})
-	all, size := nodeSizes{}, LoadCapacities(declared)
+	all, size := nodeCapacities{}, LoadCapacities(declared)
 	for _, n := range declared {
 		if size(n) != 1 {
 			all[n.ID] = size(n)
@@ -54,97 +56,101 @@ func ownerSizes(v *placement.View) nodeSizes {
 	return all
 }
 
-func (s nodeSizes) of(node NodeID) float64 { return cmp.Or(s[node], 1) }
+func (s nodeCapacities) capacityOf(node NodeID) float64 { return cmp.Or(s[node], 1) }
 
-// relative returns how much n owns for its size. The result is in hundredths, so that small counts stay distinct.
-func (s nodeSizes) relative(n *placement.Node, owned int) int {
+// loadPerCapacity divides a node's load by its capacity. If capacities differ, the result is scaled by 100, so that
+// rounding does not make small loads equal.
+func (s nodeCapacities) loadPerCapacity(n *placement.Node, owned int) int {
 	if len(s) == 0 {
 		return owned
 	}
-	return int(min(100*float64(owned)/s.of(n.ID), math.MaxInt/2))
+	return int(min(100*float64(owned)/s.capacityOf(n.ID), math.MaxInt/2))
 }
 
 // ownerBalancer finds hand-overs that even out the load, either of measured chains or of unmeasured ones.
 // Hand-overs copy no data, so they come before moves of copies.
 type ownerBalancer struct {
-	rules      *pass // knows what holds a chain back
-	view       *placement.View
-	byCount    bool                         // no load is measured, so each chain weighs 1 on its owner
-	unmeasured bool                         // hand over the chains whose load is not measured
-	unequal    bool                         // scores or load capacities may keep a node from owning its share
-	open       []placement.NodeID           // the nodes that may get chains
-	weight     map[placement.NodeID]float64 // the load of each open node
-	size       map[placement.NodeID]float64
-	mean       float64 // weight per size
-	lag        lagFunc // nil = no replica lags
+	rulePass           *pass // checks whether a chain may be handed over
+	view               *placement.View
+	countsChains       bool                         // no load is measured, so each chain weighs 1 on its owner
+	balancesUnmeasured bool                         // hand over the chains whose load is not measured
+	mayMissShares      bool                         // scores or load capacities may keep a node from owning its share
+	openNodes          []placement.NodeID           // the nodes that may get chains
+	weightOn           map[placement.NodeID]float64 // the load of each open node
+	capacityOf         map[placement.NodeID]float64
+	meanLoad           float64 // mean weight per capacity
+	lag                lagFunc // nil = no replica lags
 
 	helpsCache map[placement.NodeID]bool // the results of helps
 }
 
-// Chains are handed over when the load of a node exceeds the least by ownerLoadBand, relative
-// to the mean. That is the band within which copies stay, too. A hand-over must leave the next
-// owner with less than the present one had, by half of the band. So load does not come back,
-// and owners are more even than the copies need.
+// ownerLoadBand is the tolerated difference in load between nodes, as a fraction of the mean load. Copies have the
+// same tolerance. A node hands over chains once it exceeds the least loaded node by more than this band.
+//
+// After a hand-over, the new owner's load must be half a band below the old owner's previous load. That margin
+// keeps the chain from being handed back.
 const ownerLoadBand = 0.07
 
 // newOwnerBalancer returns a balancer for nodes with the given loads. A node for which weight is negative does not
 // take part.
 func newOwnerBalancer(rules *pass, weight func(placement.NodeID) int64) *ownerBalancer {
 	v := rules.view
-	l := &ownerBalancer{rules: rules, view: v, weight: map[NodeID]float64{}, helpsCache: map[NodeID]bool{}}
-	l.size = map[NodeID]float64{}
-	l.byCount = v.Loads.Chains == nil
+	l := &ownerBalancer{rulePass: rules, view: v, weightOn: map[NodeID]float64{}, helpsCache: map[NodeID]bool{}}
+	l.capacityOf = map[NodeID]float64{}
+	l.countsChains = v.Loads.Chains == nil
 	v.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
-		takes := n.Open() || (l.byCount && n.Eligibility == placement.Eligible)
+		takes := n.Open() || (l.countsChains && n.Eligibility == placement.Eligible)
 		if n.CanOwn() && takes && !n.Leaving() && !n.Impaired() && weight(id) >= 0 {
-			l.open = append(l.open, id)
-			l.weight[id] = float64(weight(id))
+			l.openNodes = append(l.openNodes, id)
+			l.weightOn[id] = float64(weight(id))
 		}
 		return true
 	})
-	if l.byCount {
-		l.shareCounts()
+	if l.countsChains {
+		l.computeFairShares()
 		return l
 	}
-	size := relativeCapacities(v, l.open)
-	for _, id := range l.open {
-		l.size[id] = size(id)
-		l.mean += l.load(id) / float64(len(l.open))
+	size := relativeCapacities(v, l.openNodes)
+	for _, id := range l.openNodes {
+		l.capacityOf[id] = size(id)
+		l.meanLoad += l.relativeLoad(id) / float64(len(l.openNodes))
 	}
 	return l
 }
 
-// shareCounts sets the sizes and the mean for counted chains, which nodes share by load capacity and node weight.
-func (l *ownerBalancer) shareCounts() {
-	capacity := ownerSizes(l.view)
-	l.unequal = len(capacity) > 0 || l.view.OwnerScore != nil
+// computeFairShares sets the capacities and the mean load when no load is measured. Each node should then own a
+// number of chains in proportion to its load capacity times its node weight.
+func (l *ownerBalancer) computeFairShares() {
+	capacity := ownerCapacities(l.view)
+	l.mayMissShares = len(capacity) > 0 || l.view.OwnerScore != nil
 	var chains, size float64
-	for _, id := range l.open {
+	for _, id := range l.openNodes {
 		n := l.view.Node(id)
-		l.size[id] = capacity.of(id) * n.Weight.Float()
+		l.capacityOf[id] = capacity.capacityOf(id) * n.Weight.Float()
 		if !l.isUnfitToOwn(n) {
-			chains += l.weight[id]
-			size += l.size[id]
+			chains += l.weightOn[id]
+			size += l.capacityOf[id]
 		}
 	}
 	if size == 0 {
-		l.open = nil
+		l.openNodes = nil
 		return
 	}
-	l.mean = chains / size
+	l.meanLoad = chains / size
 }
 
-// load returns the weight of a node for its size.
-func (l *ownerBalancer) load(node NodeID) float64 { return l.loadWith(node, 0) }
+// relativeLoad returns the weight on a node divided by the node's capacity.
+func (l *ownerBalancer) relativeLoad(node NodeID) float64 { return l.loadWith(node, 0) }
 
 func (l *ownerBalancer) loadWith(node NodeID, more float64) float64 {
-	return (l.weight[node] + more) / max(l.size[node], 1e-6)
+	return (l.weightOn[node] + more) / max(l.capacityOf[node], 1e-6)
 }
 
-// share returns how many counted chains a node should own, and by how much it may exceed that: a tenth, but at least
-// one chain. The band is wider than ownerLoadBand, because a count only estimates the load.
-func (l *ownerBalancer) share(node NodeID) (share, band float64) {
-	share = l.mean * l.size[node]
+// fairShare returns how many chains a node should own when no load is measured, and the tolerance: a tenth of that
+// number, but at least one chain. The tolerance is wider than ownerLoadBand, because a count only estimates the
+// load.
+func (l *ownerBalancer) fairShare(node NodeID) (share, band float64) {
+	share = l.meanLoad * l.capacityOf[node]
 	return share, max(share/10, 1)
 }
 
@@ -163,188 +169,190 @@ func relativeCapacities(v *placement.View, open []placement.NodeID) func(placeme
 	}
 }
 
-// ownedLoad is a chain whose owner may change.
-type ownedLoad struct {
+// ownedChain is a chain whose owner may change.
+type ownedChain struct {
 	chain      *placement.Chain
 	owner      *placement.Owner
 	weight     float64
-	hash       uint64 // orders chains of the same weight
+	tieBreak   uint64 // orders chains of the same weight
 	inCooldown bool   // owner_cooldown still forbids a hand-over
 }
 
 // ownedBy returns the chains that a node owns and may hand over, the heaviest first.
-func (l *ownerBalancer) ownedBy(node placement.NodeID) []ownedLoad {
-	var list []ownedLoad
+func (l *ownerBalancer) ownedBy(node placement.NodeID) []ownedChain {
+	var list []ownedChain
 	process := l.view.Node(node).Incarnation
 	l.view.OwnedOn(node).Ascend("", func(id placement.ChainID, _ struct{}) bool {
 		_, measured := l.view.Measured(id)
 		c, o := l.view.Chain(id), l.view.Owner(id)
-		if (!l.byCount && measured == l.unmeasured) || o.Incarnation != process || o.Yielding != "" || !c.Wanted(node) {
+		if (!l.countsChains && measured == l.balancesUnmeasured) || o.Incarnation != process || o.Yielding != "" ||
+			!c.Wanted(node) {
 			return true
 		}
-		hold := l.rules.whyHeld(balancingOwners, c)
-		weight := ownedPart(l.view, c)
+		hold := l.rulePass.whyHeld(balancingOwners, c)
+		weight := ownershipLoad(l.view, c)
 		if weight > 0 && (hold == "" || hold == GateCooldown) {
-			list = append(list, ownedLoad{c, o, float64(weight), chainset.Hash(id), hold == GateCooldown})
+			list = append(list, ownedChain{c, o, float64(weight), chainset.Hash(id), hold == GateCooldown})
 		}
 		return true
 	})
-	slices.SortFunc(list, func(a, b ownedLoad) int {
-		return cmp.Or(cmp.Compare(b.weight, a.weight), cmp.Compare(a.hash, b.hash))
+	slices.SortFunc(list, func(a, b ownedChain) int {
+		return cmp.Or(cmp.Compare(b.weight, a.weight), cmp.Compare(a.tieBreak, b.tieBreak))
 	})
 	return list
 }
 
 // successor returns the least loaded node to which the chain should be handed over, or "" if that would
 // not even out the load.
-func (l *ownerBalancer) successor(x *ownedLoad) placement.NodeID {
+func (l *ownerBalancer) successor(x *ownedChain) placement.NodeID {
 	next, least := placement.NodeID(""), math.Inf(1)
 	for i := range x.chain.Holders {
 		id := x.chain.Holders[i].Node
-		if _, open := l.weight[id]; !open || id == x.owner.Node {
+		if _, open := l.weightOn[id]; !open || id == x.owner.Node {
 			continue
 		}
 		if load := l.loadWith(id, x.weight); load < least && l.mayTake(x, id) {
 			next, least = id, load
 		}
 	}
-	if next == "" || !l.hasRoom(x, next) {
+	if next == "" || !l.hasSpareCapacity(x, next) {
 		return ""
 	}
 	return next
 }
 
 // mayTake reports whether node can take the chain over now, and is expected to keep it.
-func (l *ownerBalancer) mayTake(x *ownedLoad, node NodeID) bool {
+func (l *ownerBalancer) mayTake(x *ownedChain, node NodeID) bool {
 	c := x.chain
 	if m := c.Rebalance(); m != nil && m.From == node {
 		return false
 	}
-	return x.owner.BackedOff(node, l.rules.Now) == nil && l.view.MayOwn(c, node).OK() &&
-		lagsAtMost(c, node, l.lag, placement.LagSmall) && l.mayRefill(c, l.view.Node(node))
+	return x.owner.BackedOff(node, l.rulePass.Now) == nil && l.view.MayOwn(c, node).OK() &&
+		lagsAtMost(c, node, l.lag, placement.LagSmall) && l.scoresAllowHandOver(c, l.view.Node(node))
 }
 
-// hasRoom reports whether node has so little load that the chain would not leave it again. If some nodes cannot own
-// their share, the others must own more. Then it is enough that node owns clearly less than the present owner.
-func (l *ownerBalancer) hasRoom(x *ownedLoad, node NodeID) bool {
-	from := l.load(x.owner.Node)
-	if !l.byCount {
-		return l.loadWith(node, x.weight) < from-ownerLoadBand/2*l.mean
+// hasSpareCapacity reports whether the node could take the chain without having to hand it over again. Where scores
+// or capacities keep some nodes below their fair share, the other nodes must exceed theirs. There it is enough that
+// the node would own clearly less than the current owner.
+func (l *ownerBalancer) hasSpareCapacity(x *ownedChain, node NodeID) bool {
+	from := l.relativeLoad(x.owner.Node)
+	if !l.countsChains {
+		return l.loadWith(node, x.weight) < from-ownerLoadBand/2*l.meanLoad
 	}
-	share, band := l.share(node)
-	owned := l.weight[node] + x.weight
-	return owned <= share+band/2 || (l.unequal && owned <= from*l.size[node]-band)
+	share, band := l.fairShare(node)
+	owned := l.weightOn[node] + x.weight
+	return owned <= share+band/2 || (l.mayMissShares && owned <= from*l.capacityOf[node]-band)
 }
 
 // leastLoad returns the load of the least loaded node.
 func (l *ownerBalancer) leastLoad() float64 {
 	least := math.Inf(1)
-	for _, id := range l.open {
-		least = min(least, l.load(id))
+	for _, id := range l.openNodes {
+		least = min(least, l.relativeLoad(id))
 	}
 	return least
 }
 
 // isOverloaded reports whether node has enough load for hand-overs to begin.
 func (l *ownerBalancer) isOverloaded(node placement.NodeID) bool {
-	if l.byCount {
-		share, band := l.share(node)
-		return l.weight[node]-share > band
+	if l.countsChains {
+		share, band := l.fairShare(node)
+		return l.weightOn[node]-share > band
 	}
-	return l.load(node)-l.leastLoad() > ownerLoadBand*l.mean
+	return l.relativeLoad(node)-l.leastLoad() > ownerLoadBand*l.meanLoad
 }
 
-// isRelieved reports whether node has handed over enough.
-func (l *ownerBalancer) isRelieved(node NodeID) bool {
-	if l.byCount {
-		share, _ := l.share(node)
-		return l.weight[node]-share < 1
+// hasShedEnough reports whether the node is close enough to its fair share to stop handing over chains.
+func (l *ownerBalancer) hasShedEnough(node NodeID) bool {
+	if l.countsChains {
+		share, _ := l.fairShare(node)
+		return l.weightOn[node]-share < 1
 	}
-	return l.load(node) <= (1+ownerLoadBand/2)*l.mean
+	return l.relativeLoad(node) <= (1+ownerLoadBand/2)*l.meanLoad
 }
 
-// isStarved reports whether node owns clearly less than its share of the counted chains.
-func (l *ownerBalancer) isStarved(node NodeID) bool {
-	share, band := l.share(node)
-	return share-l.weight[node] > band
+// isUnderloaded reports whether the node owns clearly fewer chains than its fair share.
+func (l *ownerBalancer) isUnderloaded(node NodeID) bool {
+	share, band := l.fairShare(node)
+	return share-l.weightOn[node] > band
 }
 
-// A node has been affected by moves if one of its first movedSample chains has moved within movedWithin, not counting
-// owner_cooldown.
+// To detect recent moves, underloadedByMoves samples movedSampleSize chains of a node. A move is recent for
+// recentMoveWindow plus owner_cooldown.
 const (
-	movedSample = 32
-	movedWithin = 2 * time.Minute
+	movedSampleSize  = 32
+	recentMoveWindow = 2 * time.Minute
 )
 
-// starvedByMoves returns the nodes that recent moves of copies have left with clearly less than their share.
+// underloadedByMoves returns the nodes that recent moves of copies have left with clearly less than their share.
 //
 // In a scale-out, n1 first hands over all but its share of 4 chains. Then two of those copies move away, and n2 and n3
 // become their owners. With 5 chains each they are not overloaded, so n1 would stay at 2. Without recent moves, such a
 // spread is left alone: a settled cluster stays settled.
-func (l *ownerBalancer) starvedByMoves() map[NodeID]bool {
-	if !l.byCount || l.view.OpenMoves.Balance > 0 {
+func (l *ownerBalancer) underloadedByMoves() map[NodeID]bool {
+	if !l.countsChains || l.view.OpenMoves.Balance > 0 {
 		return nil
 	}
 	starved := map[NodeID]bool{}
-	window := movedWithin + l.view.Config.OwnerCooldown
-	for _, node := range l.open {
-		if !l.isStarved(node) || l.isUnfitToOwn(l.view.Node(node)) {
+	window := recentMoveWindow + l.view.Config.OwnerCooldown
+	for _, node := range l.openNodes {
+		if !l.isUnderloaded(node) || l.isUnfitToOwn(l.view.Node(node)) {
 			continue
 		}
 		seen := 0
 		l.view.ChainsOn(node, func(c *placement.Chain, _ *placement.Holder) bool {
-			if c.Spec.Owned && c.LastRebalance != placement.Never && l.rules.Now < c.LastRebalance.Add(window) {
+			if c.Spec.Owned && c.LastRebalance != placement.Never && l.rulePass.Now < c.LastRebalance.Add(window) {
 				starved[node] = true
 			}
 			seen++
-			return !starved[node] && seen < movedSample
+			return !starved[node] && seen < movedSampleSize
 		})
 	}
 	return starved
 }
 
-// shift moves weight from one node to another. The receiver is ignored if it does not take part in the balancing.
-func (l *ownerBalancer) shift(from, to NodeID, weight float64) {
-	l.weight[from] -= weight
-	if _, open := l.weight[to]; open {
-		l.weight[to] += weight
+// shiftWeight moves weight from one node to another. The receiver is ignored if it does not take part in the balancing.
+func (l *ownerBalancer) shiftWeight(from, to NodeID, weight float64) {
+	l.weightOn[from] -= weight
+	if _, open := l.weightOn[to]; open {
+		l.weightOn[to] += weight
 	}
 }
 
-// helps reports whether a hand-over will relieve node, now or when a cooldown ends.
-func (l *ownerBalancer) helps(node placement.NodeID) bool {
+// handOverHelps reports whether the node is overloaded, and can hand over a chain now or after a cooldown.
+func (l *ownerBalancer) handOverHelps(node placement.NodeID) bool {
 	if _, known := l.helpsCache[node]; !known {
-		fits := func(x ownedLoad) bool { return l.successor(&x) != "" }
+		fits := func(x ownedChain) bool { return l.successor(&x) != "" }
 		l.helpsCache[node] = l.isOverloaded(node) && slices.ContainsFunc(l.ownedBy(node), fits)
 	}
 	return l.helpsCache[node]
 }
 
-// balanceAmong evens out the loads of the nodes with an adapter, or of the others: no chain can go from one kind to the
-// other. Once the hand-overs of measured chains have done what they can, those of the other chains follow. They change
-// nothing for the measured ones, so the two cannot work against each other.
-func (p *ownerPass) balanceAmong(adapters bool) {
+// balanceOwners evens out the owners' load among either the nodes with an adapter or the nodes without, since no
+// chain can move between the two kinds. Chains with a measured load go first. Unmeasured chains are handed over
+// only if no measured chain is. Their hand-overs change no measured load, so the two steps cannot undo each other.
+func (p *ownerPass) balanceOwners(adapters bool) {
 	weight := func(id placement.NodeID) int64 {
-		if owned, ok := p.owned[id]; ok && p.ownsDatabases(p.view.Node(id)) == adapters {
+		if owned, ok := p.candidateLoads[id]; ok && p.ownsDatabases(p.view.Node(id)) == adapters {
 			return int64(owned)
 		}
 		return -1
 	}
 	before := len(p.plan.HandOvers)
-	p.planHandOvers(newOwnerBalancer(p.rules, weight))
+	p.planHandOvers(newOwnerBalancer(p.rulePass, weight))
 	if p.view.Loads.Chains == nil {
 		return
 	}
-	if idle := idleWeights(p.view); len(idle) > 0 && len(p.plan.HandOvers) == before {
-		l := newOwnerBalancer(p.rules, func(id placement.NodeID) int64 { return weight(id) - idle[id] })
-		l.unmeasured = true
+	if idle := nonOwnerWeights(p.view); len(idle) > 0 && len(p.plan.HandOvers) == before {
+		l := newOwnerBalancer(p.rulePass, func(id placement.NodeID) int64 { return weight(id) - idle[id] })
+		l.balancesUnmeasured = true
 		p.planHandOvers(l)
 	}
 }
 
-// idleWeights returns which part of the nodes' weights causes no load: owned chains that are not
-// measured weigh the same on each node with a copy, but only their owner works for them.
-func idleWeights(v *placement.View) map[placement.NodeID]int64 {
+// nonOwnerWeights returns by how much each node's weight overstates its load. An owned chain without a measured
+// load adds its full weight to every holder, although only the owner does the work.
+func nonOwnerWeights(v *placement.View) map[placement.NodeID]int64 {
 	measured := true
 	v.Nodes.Ascend("", func(id placement.NodeID, _ *placement.Node) bool {
 		total, _ := v.Loads.Nodes.Get(id)
@@ -365,7 +373,7 @@ func idleWeights(v *placement.View) map[placement.NodeID]int64 {
 		}
 		for i := range c.Holders {
 			if h := &c.Holders[i]; h.Phase != placement.Dropping && h.Node != cmp.Or(o.To, o.Node) {
-				idle[h.Node] += declaredPart(c)
+				idle[h.Node] += declaredOwnerWeight(c)
 			}
 		}
 		return true
@@ -377,15 +385,17 @@ func idleWeights(v *placement.View) map[placement.NodeID]int64 {
 // chain that fits elsewhere.
 func (p *ownerPass) planHandOvers(l *ownerBalancer) {
 	l.lag = p.Lag
-	nodes := slices.Clone(l.open)
-	slices.SortStableFunc(nodes, func(a, b placement.NodeID) int { return cmp.Compare(l.load(b), l.load(a)) })
-	starved := l.starvedByMoves()
+	nodes := slices.Clone(l.openNodes)
+	slices.SortStableFunc(nodes, func(a, b placement.NodeID) int {
+		return cmp.Compare(l.relativeLoad(b), l.relativeLoad(a))
+	})
+	starved := l.underloadedByMoves()
 	begun := l.countOpenHandOvers(len(starved) > 0)
 	for _, node := range nodes {
 		left := handOversMax - begun[node]
-		goesOn := begun[node] > 0 && !l.isRelieved(node)
+		goesOn := begun[node] > 0 && !l.hasShedEnough(node)
 		sheds := goesOn || l.isOverloaded(node)
-		canSpare := len(starved) > 0 && !l.isRelieved(node)
+		canSpare := len(starved) > 0 && !l.hasShedEnough(node)
 		if left <= 0 || (!sheds && !canSpare) {
 			continue
 		}
@@ -394,14 +404,14 @@ func (p *ownerPass) planHandOvers(l *ownerBalancer) {
 				continue
 			}
 			next := l.successor(&x)
-			feeds := starved[next] && l.isStarved(next)
+			feeds := starved[next] && l.isUnderloaded(next)
 			if next == "" || (!sheds && !feeds) {
 				continue
 			}
 			p.plan.HandOvers = append(p.plan.HandOvers, OwnerHandOver{x.chain.ID, next, placement.YieldBalance})
-			l.shift(node, next, x.weight)
+			l.shiftWeight(node, next, x.weight)
 			left--
-			if left == 0 || l.isRelieved(node) {
+			if left == 0 || l.hasShedEnough(node) {
 				break
 			}
 		}
@@ -409,18 +419,18 @@ func (p *ownerPass) planHandOvers(l *ownerBalancer) {
 }
 
 // countOpenHandOvers returns how many chains each overloaded node is already handing over, and credits these chains
-// to their next owners. It does nothing with measured loads, which already reflect open hand-overs. With all,
-// it also credits the hand-overs of the other nodes.
+// to their next owners. If all is true, hand-overs from the other nodes are credited too. With measured loads it
+// does nothing, because those loads already reflect open hand-overs.
 func (l *ownerBalancer) countOpenHandOvers(all bool) map[NodeID]int {
 	begun := map[NodeID]int{}
-	for _, node := range l.open {
-		overloaded := l.byCount && l.isOverloaded(node)
+	for _, node := range l.openNodes {
+		overloaded := l.countsChains && l.isOverloaded(node)
 		if !overloaded && !all {
 			continue
 		}
 		l.view.OwnedOn(node).Ascend("", func(id ChainID, _ struct{}) bool {
 			if o := l.view.Owner(id); o.Yielding != "" {
-				l.shift(node, o.To, 1)
+				l.shiftWeight(node, o.To, 1)
 				if overloaded {
 					begun[node]++
 				}

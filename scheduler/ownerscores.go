@@ -11,12 +11,13 @@ import (
 // ownerScoreFunc is the type of [placement.View.OwnerScore].
 type ownerScoreFunc = func(*placement.Chain, *placement.Node) (placement.Score, bool)
 
-// WithOwnerScores returns in.View with the [placement.View.OwnerScore] of in.Scorer, for [Owners] and [NextOwner].
+// WithOwnerScores returns a copy of in.View in which [placement.View.OwnerScore] uses in.Scorer. Pass the result to
+// [Owners] or [NextOwner].
 func WithOwnerScores(in Input) *placement.View {
 	v := *in.View
 	switch {
 	case in.Scorer == nil || !v.NodesOwn():
-	case in.Scorer.Traits().Name == builtInName: // that needs no pass
+	case in.Scorer.Traits().Name == builtInName: // only pushed scores count, so no pass is needed
 		pushed := scoring.PushedIn(&v, in.Now)
 		v.OwnerScore = pushed.OwnerScore(&v)
 	default:
@@ -37,8 +38,8 @@ func (p *pass) ownerScore() ownerScoreFunc {
 	return func(c *placement.Chain, n *placement.Node) (placement.Score, bool) { return p.score(c, n.ID), true }
 }
 
-// ownerStage applies the rebalancer's rule to owners (docs/internals/rules.md#o14). It also tells the leader the
-// scores of the holders, for the choices that cannot wait for a scorer.
+// ownerStage applies the rebalancer's rule to owners (docs/internals/rules.md#o14). It also reports the holders'
+// scores to the leader, so that the leader can later choose an owner without waiting for the scorer.
 func (p *pass) ownerStage() {
 	if (p.view.OwnerScore == nil && !p.wantsHolderScores()) || !p.view.NodesOwn() {
 		return
@@ -50,8 +51,8 @@ func (p *pass) ownerStage() {
 			p.plan.Next.Owner = last
 			return
 		}
-		if c := unlessPooled(p.view.Chain(o.Chain)); c != nil && !p.decided[c.ID] {
-			p.recordHolders(c, "")
+		if c := nilIfPooled(p.view.Chain(o.Chain)); c != nil && !p.decidedChains[c.ID] {
+			p.reportHolderScores(c, "")
 			p.examineOwner(c)
 		}
 		last = o.Chain
@@ -59,12 +60,12 @@ func (p *pass) ownerStage() {
 	}
 }
 
-// ownersToExamine returns the owners that may be below the floor, in cyclic order after a chain.
+// ownersToExamine yields the owners that may be below the floor. It starts after the given chain, and wraps around.
 func (p *pass) ownersToExamine(last ChainID) iter.Seq[*placement.Owner] {
 	all := p.goals == nil || p.wantsHolderScores() || p.Scorer.Traits().Volatile
 	var low map[NodeID]bool
 	if !all {
-		low = p.lowOwners()
+		low = p.lowScoredOwners()
 	}
 	return func(yield func(*placement.Owner) bool) {
 		more := all || len(low) > 0
@@ -77,13 +78,13 @@ func (p *pass) ownersToExamine(last ChainID) iter.Seq[*placement.Owner] {
 	}
 }
 
-// lowOwners returns the nodes that own a chain, and have a pushed score below the floor of some chain.
-func (p *pass) lowOwners() map[NodeID]bool {
+// lowScoredOwners returns the nodes that own a chain, and have a pushed score below the floor of some chain.
+func (p *pass) lowScoredOwners() map[NodeID]bool {
 	floor, _ := placement.ScoreOf(max(p.Config.ScoreFloor, p.Config.LazyFloor))
 	if p.index.customFloorCount > 0 {
 		floor = placement.ScoreOne
 	}
-	rangeOf, low := p.pushed.Ranges(), map[NodeID]bool{}
+	rangeOf, low := p.pushedScores.Ranges(), map[NodeID]bool{}
 	for _, n := range p.index.nodes.nodes {
 		if rangeOf(n).Held < floor && p.view.OwnedOn(n.ID).Len() > 0 {
 			low[n.ID] = true
@@ -92,12 +93,12 @@ func (p *pass) lowOwners() map[NodeID]bool {
 	return low
 }
 
-// wantsHolderScores reports whether the leader wants the scores of the holders.
+// wantsHolderScores reports whether the leader has asked this pass to fill in Input.Watch.Holders.
 func (p *pass) wantsHolderScores() bool { return p.Watch != nil && p.Watch.Holders != nil }
 
-// recordHolders reports the scores of an owned chain's holders to the leader through Input.Watch, if the leader
+// reportHolderScores reports the scores of an owned chain's holders to the leader through Input.Watch, if the leader
 // wants them. next is a node that is about to get a copy, or "".
-func (p *pass) recordHolders(c *placement.Chain, next NodeID) {
+func (p *pass) reportHolderScores(c *placement.Chain, next NodeID) {
 	if !p.wantsHolderScores() || !c.Spec.Owned {
 		return
 	}
@@ -127,10 +128,10 @@ func (p *pass) scoreAsOwner(c *placement.Chain, node NodeID) placement.Score {
 // examineOwner applies the rebalancer's rule to the chain's owner, if the owner scores below the floor.
 func (p *pass) examineOwner(c *placement.Chain) {
 	o := p.view.Owner(c.ID)
-	if o.Vacant() || o.Yielding != "" || p.ignores(c, o.Node) {
+	if o.Vacant() || o.Yielding != "" || p.skipsNode(c, o.Node) {
 		return
 	}
-	if score := p.scoreAsOwner(c, o.Node); p.belowFloor(c, score) {
+	if score := p.scoreAsOwner(c, o.Node); p.isBelowFloor(c, score) {
 		r := p.rule(proposal{kind: handingOver, chain: c, from: o.Node, score: score})
 		r.evict()
 	}
@@ -141,9 +142,9 @@ func (r *ruling) isBetterOwner(node NodeID) bool {
 	return r.p.scoreAsOwner(r.chain, node) > r.score+r.gap
 }
 
-// findOwner picks the next owner among the holders that can take over, and beat the owner's score by more than the
+// findNextOwner picks the next owner among the holders that can take over, and beat the owner's score by more than the
 // gap. It reports whether there is one.
-func (r *ruling) findOwner() bool {
+func (r *ruling) findNextOwner() bool {
 	p, c := r.p, r.chain
 	available := withLagLimit(c, p.Lag, placement.LagSmall, func(n *placement.Node) int {
 		if p.Down.On(n) || (p.Renewed != nil && !p.Renewed(n)) {
@@ -156,7 +157,7 @@ func (r *ruling) findOwner() bool {
 		if !r.isBetterOwner(n.ID) || n.Impaired() || n.Eligibility != placement.Eligible {
 			return -1
 		}
-		if !r.query.includes(n.ID) {
+		if !r.targetQuery.includes(n.ID) {
 			return -1
 		}
 		better = true
@@ -184,41 +185,41 @@ func (p *pass) mayHandOver(node NodeID) bool {
 	return p.handOversOut[node] < handOversMax
 }
 
-// ownerText describes the cooldown, the budget or the gap of a hand-over.
-func (r *ruling) ownerText(check string) checkText {
+// handOverText describes the cooldown, the budget or the gap of a hand-over.
+func (r *ruling) handOverText(check string) checkText {
 	switch {
 	case check == GateGap:
-		least := rounded(r.score + r.gap)
+		least := formatScore(r.score + r.gap)
 		return checkText{
 			text: fmt.Sprintf("the owner on node %s scores %s, and a holder that can take over must score more than %s",
-				r.from, roundedDown(r.score), least),
-			value: roundedDown(r.score), limit: fmt.Sprintf("a holder that is better by more than %v", r.gap),
-			change: fmt.Sprintf("another holder scores more than %s, and can take over", least),
+				r.from, formatScoreDown(r.score), least),
+			value: formatScoreDown(r.score), limit: fmt.Sprintf("a holder that is better by more than %v", r.gap),
+			remedy: fmt.Sprintf("another holder scores more than %s, and can take over", least),
 		}
 	case check == GateBudget:
 		text := fmt.Sprintf("node %s is handing over %d chains already", r.from, handOversMax)
-		return checkText{text: text, change: "one of these hand-overs ends"}
-	case check != r.failed:
+		return checkText{text: text, remedy: "one of these hand-overs ends"}
+	case check != r.failedCheck:
 		return checkText{text: "the owner has had the chain for long enough", value: "0s left", limit: "0s"}
 	}
 	left := r.p.timeUntil(r.retryAt)
 	return checkText{
 		text: fmt.Sprintf("the owner on node %s scores below the floor, but keeps the chain for another %s (owner_cooldown)",
 			r.from, left),
-		value: left + " left", limit: "0s", change: "the owner's cooldown ends",
+		value: left + " left", limit: "0s", remedy: "the owner's cooldown ends",
 	}
 }
 
-// ownerPushedScore returns the pushed score of the owner. It has no source if the owner's score was not pushed.
+// ownerPushedScore returns the owner's pushed score, or the zero value if the ruling's score is not a pushed one.
 func (r *ruling) ownerPushedScore() scoring.Opinion {
-	if x := r.p.pushed.For(r.chain).Of(r.p.view.Node(r.from), true); x.Score == r.score {
+	if x := r.p.pushedScores.For(r.chain).Of(r.p.view.Node(r.from), true); x.Score == r.score {
 		return x
 	}
 	return scoring.Opinion{}
 }
 
-// pushedBy returns the words that name the source of an owner's score, or "" if the score was not pushed.
-func (r *ruling) pushedBy() string {
+// scoreSourceText returns the words that name the source of an owner's score, or "" if the score was not pushed.
+func (r *ruling) scoreSourceText() string {
 	if x := r.ownerPushedScore(); x.Source != "" {
 		return inParentheses(x.String())
 	}

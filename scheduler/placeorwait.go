@@ -6,17 +6,16 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// waitsMax is how many chains of a stage may wait for busy nodes in a pass. The next pass
-// examines the others, so many waiting chains do not make passes slow.
-const waitsMax = 100
+// busyWaitsMax ends a stage once this many of its chains wait for busy nodes, to keep passes fast. The next pass
+// examines the remaining chains.
+const busyWaitsMax = 100
 
-// place returns the node that gets a new copy of the chain now.
+// placeOrWait returns the node that gets a new copy of the chain now.
 //
-// With mayWait, the copy does not go to a node where it could not stay, if a better node is merely busy or can make
-// room. Suppose n1 is idle but shares a zone with another copy, and n2 in an unused zone is busy. A copy made on n1
-// would soon be made again on n2. Even load is no reason to wait, because all copies would wait for the emptiest
-// node.
-func (p *pass) place(
+// If mayWait is true, the copy waits for a better node that is merely busy or can make room. Suppose n1 is idle but
+// shares a zone with another copy, and n2 in an unused zone is busy. A copy made on n1 would soon be made again on
+// n2. A copy never waits just for a less loaded node, because all copies would then wait for the emptiest one.
+func (p *pass) placeOrWait(
 	c *placement.Chain, query targetQuery, mayWait bool,
 ) (to placement.NodeID, score placement.Score, ok bool) {
 	to, score, ok = p.pickTarget(c, query)
@@ -31,17 +30,17 @@ func (p *pass) place(
 		return "", placement.NoScore, false
 	}
 	if soon != to && p.view.Freeze == nil && p.view.TargetCode(c, soon) == placement.OverCapacity {
-		p.freeRoomOn(c, soon) // copies are leaving it already
+		p.freeRoomOn(c, soon) // reserve the room that departing copies will free
 		return "", placement.NoScore, false
 	}
 	if !p.check(GateTarget, ok, func() checkText { return p.targetText(c, query) }) {
-		p.wakeBackoffs(c)
+		p.wakeAfterBackoffs(c)
 		return "", placement.NoScore, false
 	}
 	if soon != to {
-		p.waitCount++
+		p.busyWaitCount++
 		return "", placement.NoScore, p.check(GateBudget, false, func() checkText {
-			return budgetText(p.admit(c, query, soon))
+			return budgetText(p.checkTarget(c, query, soon))
 		})
 	}
 	return to, score, true
@@ -62,11 +61,11 @@ func (p *pass) missesHigherGoal(
 	return slices.ContainsFunc(components, func(a Axis) bool { return a.Goal() != GoalLevel && a.Value < floor.Float() })
 }
 
-// bestLaterTarget returns the best node for the copy once the open moves have ended. If there is none, it returns
-// the baseline node. It also prefers a baseline other than "" to a node below the floor.
+// bestLaterTarget returns the node that will be best for the copy once the open moves have ended. It falls back to
+// the baseline node if no node qualifies, or if a baseline is given and the best node is below the floor.
 func (p *pass) bestLaterTarget(c *placement.Chain, query targetQuery, baseline placement.NodeID) placement.NodeID {
-	query.ignoreRoom = p.goals != nil // only the built-in scorer foresees room
-	query.budgeted = true
+	query.ignoreRoom = p.goals != nil // only the built-in scorer knows which room moves will free
+	query.alreadyBudgeted = true
 	if node, score, ok := p.bestTarget(c, query, placement.NoScore); ok &&
 		(baseline == "" || score >= p.view.Config.FloorFor(c.Spec)) {
 		return node
@@ -74,8 +73,8 @@ func (p *pass) bestLaterTarget(c *placement.Chain, query targetQuery, baseline p
 	return baseline
 }
 
-// mayWait reports whether a missing copy may wait for a better node. It must not wait if it is the chain's first
-// copy, if a client waits for it, or if the chain has data and only one live copy.
-func (*pass) mayWait(c *placement.Chain, live int) bool {
+// mayWaitForBetterNode reports whether a missing copy may wait for a better node. It must not wait if it is the
+// chain's first copy, if a client waits for it, or if the chain has data and only one live copy.
+func (*pass) mayWaitForBetterNode(c *placement.Chain, live int) bool {
 	return !c.AwaitsContent && (live > 1 || live > 0 && c.Content == nil && c.StoredBytes() == 0)
 }

@@ -19,12 +19,12 @@ const DecisionsMax = 512
 
 // Limits of the texts in a plan, so that it fits one log entry.
 const (
-	textMax   = 448 << 10 // bytes of all decisions; reasons count twice
-	detailMax = 896       // bytes of a reason
+	planBytesMax   = 448 << 10 // bytes of all decisions; reasons count twice
+	reasonBytesMax = 896       // bytes of a reason
 )
 
-// WorkUsual is a good value for [Input].Work: balance then needs tens of milliseconds to
-// examine chains that have no better node.
+// WorkUsual is the recommended value of [Input].Work. The rebalancer examines that many chains in tens of
+// milliseconds, if none of them can move.
 const WorkUsual = 5_000
 
 // Input is everything that a pass depends on.
@@ -38,18 +38,18 @@ type Input struct {
 	Work   int             // maximum number of chains that a stage examines; 0 = unlimited
 
 	Down placement.ServiceDown
-	// Renewed reports whether a node has renewed its lease lately; nil = all have. Until then, a new
-	// leader does not know whether the node's service is down.
+	// Renewed reports whether a node has renewed its lease recently; nil = all nodes have. A new leader learns only
+	// from a renewal whether the node's service is down.
 	Renewed func(*placement.Node) bool
 	// Lag returns how far a database's replica on a node is behind its primary, and whether it is
 	// fit to take over; see [placement.View.MaySucceed]. nil = no replica lags.
 	Lag func(*placement.Chain, placement.NodeID) (lag time.Duration, fit bool)
-	// Unreplicated returns what the primary of a chain on a node has and its replicas lack, in words, or "".
-	// The rebalancer leaves such a chain alone. nil = nothing.
+	// Unreplicated describes the data that a database's primary on the given node does not replicate, or returns "".
+	// The rebalancer leaves a database with such data alone. nil = all data is replicated.
 	Unreplicated func(placement.ChainID, placement.NodeID) string
 	// Pools returns what only the leader knows about a pool; nil = nothing. [Decide] does not call it.
 	Pools func(placement.PoolID) PoolFacts
-	// Watch is set by a node to protect itself from the scorer. With nil, a panic of the scorer propagates.
+	// Watch guards the node against a scorer that hangs or panics. If it is nil, a panic of the scorer propagates.
 	Watch *scoring.Watch
 }
 
@@ -62,7 +62,7 @@ type Cursor struct {
 	Drain      placement.ChainID
 	Constraint placement.ChainID
 	Excess     placement.ChainID
-	// Balance continues after a copy on a node.
+	// BalanceNode and Balance name the copy after which the rebalancer continues.
 	BalanceNode placement.NodeID
 	Balance     placement.ChainID
 	Owner       placement.ChainID
@@ -83,7 +83,7 @@ type Plan struct {
 	Next      Cursor               // the Cursor of the next pass
 	Wake      placement.Time       // when the first chain that waits for a timer becomes due; Never = none
 	More      bool                 // a limit ended a stage early: call again with Next
-	Passes    int                  // passes needed to examine everything if nothing changes: 1 unless Work ended a stage early
+	Passes    int                  // passes needed to examine all chains; 1 unless Work ended a stage early
 
 	// ForArrival has the chains that [DecidePool] evicts under the exception for arriving workers
 	// (docs/internals/rules.md#w18).

@@ -7,9 +7,8 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// Changes calls chain and node at least once for each chain and node that changed after a
-// revision. It returns false if the changes are no longer known. fsm.View.Touched is an
-// implementation.
+// Changes lists what has changed after a revision: it calls the matching callback at least once for each changed
+// chain and node. It returns false if the changes are no longer known. fsm.View.Touched is an implementation.
 type Changes func(since placement.Revision, chain func(placement.ChainID), node func(placement.NodeID)) (known bool)
 
 // Planner makes exactly the same plans as [Decide] (docs/internals/rules.md#s25), but at a cost that
@@ -61,23 +60,23 @@ func (p *Planner) canReusePlan(in *Input) bool {
 	return old.View != nil && len(plan.Decisions) == 0 && !plan.More && plan.Next == (Cursor{}) &&
 		in.Now >= old.Now && (plan.Wake == placement.Never || in.Now < plan.Wake) &&
 		in.View.Lineage == old.View.Lineage && in.View.Index == old.View.Index && in.View.Revision == old.View.Revision &&
-		in.Config == old.Config && in.Work == old.Work && isSteady(in.Scorer) && same(in.Scorer, old.Scorer) &&
-		same(in.Facts.Samples, old.Facts.Samples)
+		in.Config == old.Config && in.Work == old.Work && hasSteadyScores(in.Scorer) && isSameValue(in.Scorer, old.Scorer) &&
+		isSameValue(in.Facts.Samples, old.Facts.Samples)
 }
 
-// isSteady reports whether scores change only with the input of a pass.
-func isSteady(s PlacementScorer) bool { return s == nil || !s.Traits().Volatile }
+// hasSteadyScores reports whether scores change only with the input of a pass.
+func hasSteadyScores(s PlacementScorer) bool { return s == nil || !s.Traits().Volatile }
 
 // scorerRefuse returns the scorer's Refuse for one pass, or nil.
 func (in *Input) scorerRefuse() refuseFunc {
 	if in.Scorer == nil {
 		return nil
 	}
-	return watchedRefuse(in.Watch, in.View, in.Scorer.Traits().Refuse)
+	return guardedRefuse(in.Watch, in.View, in.Scorer.Traits().Refuse)
 }
 
-// same reports whether two values are comparable and equal.
-func same(a, b any) bool {
+// isSameValue reports whether two values are comparable and equal.
+func isSameValue(a, b any) bool {
 	return a == nil && b == nil || a != nil && b != nil && reflect.ValueOf(a).Comparable() && reflect.ValueOf(b).Comparable() && a == b
 }
 
@@ -97,7 +96,7 @@ func indexChains(v *placement.View, pool placement.PoolID, refuse refuseFunc, qu
 		switch {
 		case c.Spec.Pool != pool:
 		case queues:
-			x.update(c, 1)
+			x.updateChain(c, 1)
 		default:
 			x.add(v, c, 1)
 		}
@@ -107,14 +106,15 @@ func indexChains(v *placement.View, pool placement.PoolID, refuse refuseFunc, qu
 	return x
 }
 
-// newDryRunPass prepares a pass that can only explain and count, because its queues are empty.
+// newDryRunPass prepares a pass for explanations and the status. Its work queues are empty, so it cannot make a
+// full plan.
 func newDryRunPass(in Input) *pass {
 	return newPass(in, indexChains(in.placementView(), "", in.scorerRefuse(), false))
 }
 
-// unlessPooled returns c, or nil if c is nil or belongs to a pool. Chains of pools have no copies for [Decide] to
+// nilIfPooled returns c, or nil if c is nil or belongs to a pool. Chains of pools have no copies for [Decide] to
 // place.
-func unlessPooled(c *placement.Chain) *placement.Chain {
+func nilIfPooled(c *placement.Chain) *placement.Chain {
 	if c != nil && c.Spec.Pool != "" {
 		return nil
 	}
@@ -123,7 +123,7 @@ func unlessPooled(c *placement.Chain) *placement.Chain {
 
 // chainChange is a chain whose queues may change: as it was indexed, and as it is now.
 // Either may be nil.
-type chainChange struct{ was, is *placement.Chain }
+type chainChange struct{ before, after *placement.Chain }
 
 // catchUp updates the index to a newer view. It returns false if the changes are unknown, or
 // if rebuilding the index is as fast.
@@ -136,7 +136,7 @@ func (x *workIndex) catchUp(v *placement.View, changes Changes) bool {
 			return
 		}
 		seen[id] = true
-		if c := (chainChange{unlessPooled(x.view.Chain(id)), unlessPooled(v.Chain(id))}); c != (chainChange{}) {
+		if c := (chainChange{nilIfPooled(x.view.Chain(id)), nilIfPooled(v.Chain(id))}); c != (chainChange{}) {
 			chains = append(chains, c)
 		}
 	}, func(id placement.NodeID) {
@@ -158,19 +158,19 @@ func (x *workIndex) catchUp(v *placement.View, changes Changes) bool {
 		})
 	}
 	if len(chains) > 1000 && len(chains) > v.Chains.Len()/2 ||
-		r.emptyReady != x.nodes.emptyReady || v.FeatureLevel != x.view.FeatureLevel || // the kinds of repairs depend on these
+		r.hasEmptyReadyNode != x.nodes.hasEmptyReadyNode || v.FeatureLevel != x.view.FeatureLevel || // see repairKindOf
 		v.Loads.Unit != x.view.Loads.Unit { // the weights of all measured chains have changed
 		return false
 	}
 	for _, c := range chains {
-		if c.was != nil {
-			x.update(c.was, -1)
+		if c.before != nil {
+			x.updateChain(c.before, -1)
 		}
 	}
 	x.setView(v, r)
 	for _, c := range chains {
-		if c.is != nil {
-			x.update(c.is, 1)
+		if c.after != nil {
+			x.updateChain(c.after, 1)
 		}
 	}
 	x.recount(v.Chains, x.nodes)
@@ -180,21 +180,21 @@ func (x *workIndex) catchUp(v *placement.View, changes Changes) bool {
 // visitAffected calls touch for each chain whose queues may be affected by the changed nodes: the chains on those
 // nodes and, if the possible targets have changed, the chains that need a target.
 func (x *workIndex) visitAffected(r *nodeIndex, changed []placement.NodeID, touch func(*placement.Chain)) {
-	reopened := !slices.Equal(x.nodes.open, r.open)
+	reopened := !slices.Equal(x.nodes.openNodes, r.openNodes)
 	for _, id := range changed {
 		old, _ := x.nodes.Get(id)
 		now, _ := r.Get(id)
-		if sameQueues(old, now) {
+		if haveSameQueues(old, now) {
 			continue
 		}
-		reopened = true // it may now satisfy a chain's requirements
+		reopened = true // the node may now satisfy a chain's requirements
 		x.view.ChainsOn(id, func(c *placement.Chain, _ *placement.Holder) bool {
 			touch(c)
 			return true
 		})
 	}
 	if reopened && (x.constrainedCount > 0 || x.nodes.hasAdapters || r.hasAdapters ||
-		min(len(x.nodes.open), len(r.open)) <= holdersMax) {
+		min(len(x.nodes.openNodes), len(r.openNodes)) <= holdersMax) {
 		for _, id := range x.chainsNeedingTarget() {
 			touch(x.view.Chain(id))
 		}
@@ -205,9 +205,8 @@ func (x *workIndex) visitAffected(r *nodeIndex, changed []placement.NodeID, touc
 // nodes, a chain without requirements always has a possible target.
 const holdersMax = 64
 
-// sameQueues reports whether the change of a node from a to b leaves the queues of its
-// chains unchanged.
-func sameQueues(a, b *placement.Node) bool {
+// haveSameQueues reports whether two versions of a node put the node's chains into the same work queues.
+func haveSameQueues(a, b *placement.Node) bool {
 	if a == nil || b == nil {
 		return a == b
 	}

@@ -8,12 +8,13 @@ import (
 
 // PoolFacts is the leader's telemetry about a pool, which is not in the replicated state.
 type PoolFacts struct {
-	Closed map[placement.Incarnation]bool // workers that get no chain for balance now
+	Closed map[placement.Incarnation]bool // workers to which the rebalancer may not move chains now
 	Silent map[placement.Incarnation]bool // workers that have not renewed their lease lately
-	Paused string                         // why nothing is handed over for balance now, or ""
+	Paused string                         // why the pool's rebalancing is paused, or ""
 
-	// Arrived is when the last worker arrived, if that was within the cooldown and none has left lately; else
-	// Never. Uneven says that a worker is then far from its share (docs/internals/rules.md#w7).
+	// Arrived is when the newest worker joined. It is Never if that was longer ago than the cooldown, or if a worker
+	// has left recently. Uneven says that, after such an arrival, some worker is far from its fair share
+	// (docs/internals/rules.md#w7).
 	Arrived placement.Time
 	Uneven  bool
 
@@ -40,9 +41,9 @@ func DecidePool(in Input, id placement.PoolID) Plan {
 	if in.View.Freeze != nil || telemetry.Paused != "" {
 		return Plan{Passes: 1}
 	}
-	x := project(&in, id, telemetry)
+	x := projectPool(&in, id, telemetry)
 	p := x.newPass(in, true)
-	p.plan.Next.Constraint = p.runStage(placement.CauseConstraint, &p.index.constraint, p.Cursor.Constraint,
+	p.plan.Next.Constraint = p.runStage(placement.CauseConstraint, &p.index.constraintQueue, p.Cursor.Constraint,
 		p.examineRefused)
 	p.rebalance()
 	for i := range p.plan.Decisions {
@@ -55,31 +56,31 @@ func DecidePool(in Input, id placement.PoolID) Plan {
 	return p.plan
 }
 
-// examineRefused moves a chain off a worker that the scorer refuses. Unmet requirements are not the
-// scorer's concern: they move chains in every pool.
+// examineRefused moves a chain off a worker that the scorer refuses. It skips a worker that fails the chain's own
+// requirements, because the leader's pool manager handles that case for every pool.
 func (p *pass) examineRefused(c *placement.Chain) {
 	if _, met := p.view.EligibleHolder(c, c.Holders[0].Node); met {
 		p.examineConstraint(c)
 	}
 }
 
-// ExplainInPool is [Explain] for a chain of a pool that the scorer places, or [ExplainPair] if worker,
-// POOL:SESSION, is not "". ok is false if there is no such chain, or no such worker in its pool.
+// ExplainInPool is [Explain] for a chain of a pool that the scorer places. If a worker is given, as POOL:SESSION,
+// it works like [ExplainPair]. ok is false if there is no such chain, or no such worker in the chain's pool.
 func ExplainInPool(in Input, id ChainID, worker NodeID) (e Explanation, ok bool) {
 	pooled := in.View.Chain(id)
 	if pooled == nil || !in.View.Pool(pooled.Spec.Pool).Policy().Scored {
 		return Explanation{}, false
 	}
-	x := project(&in, pooled.Spec.Pool, in.poolTelemetry(pooled.Spec.Pool))
+	x := projectPool(&in, pooled.Spec.Pool, in.poolTelemetry(pooled.Spec.Pool))
 	if worker != "" && x.nodes[worker] == nil {
 		return Explanation{}, false
 	}
 	c := x.view.Chain(id)
 	e = x.newPass(in, false).explanation(c, worker)
-	if m := c.Rebalance(); m != nil { // the successor is no owner yet
+	if m := c.Rebalance(); m != nil { // hide the hand-over's target, which does not own the chain yet
 		e.Holders = slices.DeleteFunc(e.Holders, func(r NodeRating) bool { return r.Node == m.To })
 	}
-	x.reword(&e)
+	x.rewordForWorkers(&e)
 	return e, true
 }
 
@@ -102,18 +103,18 @@ func (p *pass) explainInPool(c *placement.Chain) {
 	default:
 		p.trace.cause = placement.CauseConstraint
 		p.examineRefused(c)
-		if !p.decided[c.ID] {
+		if !p.decidedChains[c.ID] {
 			p.trace.cause = placement.CauseBalance
 			p.explainBalance(c)
 		}
 	}
 }
 
-// reword rewrites an explanation so that it speaks of workers and hand-overs instead of nodes and copies.
-func (x *projection) reword(e *Explanation) {
+// rewordForWorkers rewrites an explanation so that it speaks of workers and hand-overs instead of nodes and copies.
+func (x *poolProjection) rewordForWorkers(e *Explanation) {
 	e.Text = x.workerText(e.Text)
 	e.Gates = slices.DeleteFunc(e.Gates, func(g Gate) bool {
-		return g.Pass && (g.Name == GateDesired || g.Name == GateCopies || g.Name == GateSource) // they count copies
+		return g.Pass && (g.Name == GateDesired || g.Name == GateCopies || g.Name == GateSource) // pools have no copies
 	})
 	for i := range e.Gates {
 		g := &e.Gates[i]
@@ -135,7 +136,7 @@ type Placer struct {
 	chains *tableWithNewChain
 }
 
-// tableWithNewChain is a table of chains in which Get also finds one that is about to be created.
+// tableWithNewChain is a table of chains plus one chain that is about to be created. Only Get sees the extra chain.
 type tableWithNewChain struct {
 	placement.Table[ChainID, *placement.Chain]
 	chain *placement.Chain
@@ -150,22 +151,22 @@ func (t *tableWithNewChain) Get(id ChainID) (*placement.Chain, bool) {
 
 // NewPlacer returns the placer for a pool, which must exist. It ignores in.Pools.
 func NewPlacer(in Input, id placement.PoolID) *Placer {
-	x := project(&in, id, nil)
+	x := projectPool(&in, id, nil)
 	chains := &tableWithNewChain{Table: x.view.Chains}
 	x.view.Chains = chains
 	return &Placer{x.newPass(in, false), chains}
 }
 
-// Place returns the scorer's choice for c among the workers that admit accepts or, if it has none, the one
-// that owns least for its weight. It returns 0 if none can take the chain, or the scorer refuses all. The chain
-// need not exist.
+// Place picks an owner for the chain among the workers that admit accepts. The scorer chooses. If the scorer makes
+// no choice, Place picks the worker with the least load for its weight. It returns 0 if no worker can take the
+// chain, or the scorer refuses them all. The chain need not exist yet.
 func (l *Placer) Place(c *placement.Chain, admit func(placement.Incarnation) bool) placement.Incarnation {
 	p := l.p
 	c = p.pool.asVacant(c)
 	l.chains.chain = c
 	takes := func(id NodeID) bool {
 		n := p.view.Node(id)
-		return n != nil && admit(n.Incarnation) && p.admit(c, targetQuery{budgeted: true}, id).OK()
+		return n != nil && admit(n.Incarnation) && p.checkTarget(c, targetQuery{alreadyBudgeted: true}, id).OK()
 	}
 	var to *placement.Node
 	if p.scores != nil {
@@ -183,11 +184,11 @@ func (l *Placer) Place(c *placement.Chain, admit func(placement.Incarnation) boo
 	return to.Incarnation
 }
 
-// Reserve counts a chain for a worker that the state does not show as its owner yet.
+// Reserve adds a chain's load to a worker that is about to become the chain's owner.
 func (l *Placer) Reserve(c *placement.Chain, worker placement.Incarnation) {
 	node := placement.WorkerNode(l.p.pool.pool.ID, worker)
-	l.p.reserved.addLoad(c, node, node, 1)
-	l.p.reserved.occupy(node, Holdings{Uses: l.p.pool.uses}, 1)
+	l.p.reservations.addLoad(c, node, node, 1)
+	l.p.reservations.occupyRoom(node, Holdings{Uses: l.p.pool.usesPerChain}, 1)
 }
 
 // emptiestNode returns the accepted node that would have the least load per capacity after getting the chain, or
@@ -195,7 +196,7 @@ func (l *Placer) Reserve(c *placement.Chain, worker placement.Incarnation) {
 func (p *pass) emptiestNode(c *placement.Chain, takes func(NodeID) bool) (best *placement.Node) {
 	least := 0.0
 	p.view.Nodes.Ascend("", func(id NodeID, n *placement.Node) bool {
-		load := float64(p.reserved.Load(id)+p.view.WeightOn(c, id)) / float64(n.LoadCapacity)
+		load := float64(p.reservations.Load(id)+p.view.WeightOn(c, id)) / float64(n.LoadCapacity)
 		if (best == nil || load < least) && takes(id) {
 			best, least = n, load
 		}

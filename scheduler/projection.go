@@ -9,35 +9,35 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// projection shows a pool as a cluster: its workers are the nodes, each chain is one copy on its owner,
+// poolProjection shows a pool as a cluster: its workers are the nodes, each chain is one copy on its owner,
 // and a hand-over is an open move.
-type projection struct {
-	state     *placement.View
-	now       placement.Time
-	pool      *placement.Pool
-	telemetry *PoolFacts // nil for a Placer, whose caller says who may get a chain
+type poolProjection struct {
+	clusterView *placement.View
+	now         placement.Time
+	pool        *placement.Pool
+	telemetry   *PoolFacts // nil for a Placer, whose caller says who may get a chain
 
-	view   placement.View
-	nodes  map[NodeID]*placement.Node
-	usages map[NodeID]placement.Usage
-	specs  map[*placement.Spec]*placement.Spec
-	uses   placement.Resources // what each chain uses of a worker's maximum; nil = no maximums
+	view           placement.View
+	nodes          map[NodeID]*placement.Node
+	usages         map[NodeID]placement.Usage
+	projectedSpecs map[*placement.Spec]*placement.Spec
+	usesPerChain   placement.Resources // one unit of resourceChains; nil if no worker limits its chains
 
 	ownedBeforeArrival map[ChainID]bool // see findOwnedBeforeArrival
 	startingLoad       map[NodeID]int64 // by worker: the load of its chains in PoolFacts.Starting
 }
 
-// resourceChains is the named resource that stands for a worker's maximum of chains.
+// resourceChains is a synthetic resource that models the limit on a worker's number of chains.
 const resourceChains = "chains"
 
-// project returns the projection of a pool, which must exist.
-func project(in *Input, id placement.PoolID, telemetry *PoolFacts) *projection {
+// projectPool returns the projection of a pool, which must exist.
+func projectPool(in *Input, id placement.PoolID, telemetry *PoolFacts) *poolProjection {
 	v := in.View
-	x := &projection{
-		state: v, now: in.Now, pool: v.Pool(id), telemetry: telemetry,
-		nodes:  map[NodeID]*placement.Node{},
-		usages: map[NodeID]placement.Usage{},
-		specs:  map[*placement.Spec]*placement.Spec{},
+	x := &poolProjection{
+		clusterView: v, now: in.Now, pool: v.Pool(id), telemetry: telemetry,
+		nodes:          map[NodeID]*placement.Node{},
+		usages:         map[NodeID]placement.Usage{},
+		projectedSpecs: map[*placement.Spec]*placement.Spec{},
 	}
 	x.view = placement.View{
 		Lineage: v.Lineage, FeatureLevel: v.FeatureLevel, Revision: v.Revision, Index: v.Index, Now: v.Now,
@@ -76,9 +76,9 @@ func loadUnit(v *placement.View, id placement.PoolID) int64 {
 	return int64(min(load*float64(placement.ScoreOne)/max(weight, 1), placement.LoadMax))
 }
 
-func (x *projection) addWorkers() {
-	x.state.MembersOf(x.pool.ID).Workers.Ascend(0, func(id placement.Incarnation, _ struct{}) bool {
-		w := x.state.Worker(id)
+func (x *poolProjection) addWorkers() {
+	x.clusterView.MembersOf(x.pool.ID).Workers.Ascend(0, func(id placement.Incarnation, _ struct{}) bool {
+		w := x.clusterView.Worker(id)
 		n := w.AsNode()
 		n.Eligibility = x.eligibility(w)
 		most := x.pool.ChainsMaxOf(w)
@@ -87,12 +87,12 @@ func (x *projection) addWorkers() {
 		case x.telemetry.Silent[id]:
 			n.State = placement.NodeSuspect
 		case !x.telemetry.Closed[id] && x.pool.OnProbation(w, x.now):
-			most = max(placement.ProbationChains, x.state.ChainsOf(w))
+			most = max(placement.ProbationChains, x.clusterView.ChainsOf(w))
 		}
 		room := placement.AmountMax
 		if most > 0 {
 			room = placement.Amount(min(most, math.MaxInt32)) * placement.AmountOne
-			x.uses = placement.Resources{{Name: resourceChains, Amount: placement.AmountOne}}
+			x.usesPerChain = placement.Resources{{Name: resourceChains, Amount: placement.AmountOne}}
 		}
 		n.Resources = placement.Resources{{Name: resourceChains, Amount: room}}
 		x.nodes[n.ID] = n
@@ -103,7 +103,7 @@ func (x *projection) addWorkers() {
 
 // eligibility returns whether a worker may get chains. Values that exist only for workers are worded to fit into a
 // message, as in "it is on probation".
-func (x *projection) eligibility(w *placement.Worker) placement.Eligibility {
+func (x *poolProjection) eligibility(w *placement.Worker) placement.Eligibility {
 	most := x.pool.ChainsMaxOf(w)
 	switch {
 	case w.Stopping:
@@ -116,7 +116,7 @@ func (x *projection) eligibility(w *placement.Worker) placement.Eligibility {
 		return placement.Eligible
 	case w.Condition(placement.WorkerFailing) != nil:
 		return "failing"
-	case most > 0 && x.state.ChainsOf(w) >= most:
+	case most > 0 && x.clusterView.ChainsOf(w) >= most:
 		return "at its maximum of chains"
 	case x.pool.OnProbation(w, x.now):
 		return "on probation"
@@ -124,11 +124,11 @@ func (x *projection) eligibility(w *placement.Worker) placement.Eligibility {
 	return "paused"
 }
 
-func (x *projection) addChains() {
+func (x *poolProjection) addChains() {
 	chains := map[ChainID]*placement.Chain{}
 	held := map[NodeID]map[ChainID]struct{}{}
-	x.state.MembersOf(x.pool.ID).Chains.Ascend("", func(id ChainID, _ struct{}) bool {
-		c := x.asVacant(x.state.Chain(id))
+	x.clusterView.MembersOf(x.pool.ID).Chains.Ascend("", func(id ChainID, _ struct{}) bool {
+		c := x.asVacant(x.clusterView.Chain(id))
 		x.addOwnerCopy(c)
 		for i := range c.Holders {
 			node := c.Holders[i].Node
@@ -143,7 +143,7 @@ func (x *projection) addChains() {
 	sets, uses := map[NodeID]placement.ChainSet{}, map[NodeID]placement.Resources{}
 	x.view.Nodes.Ascend("", func(id NodeID, _ *placement.Node) bool {
 		sets[id] = placement.TableOf(held[id])
-		uses[id] = placement.Resources(nil).Add(x.uses, int64(len(held[id])))
+		uses[id] = placement.Resources(nil).Add(x.usesPerChain, int64(len(held[id])))
 		return true
 	})
 	x.view.Chains = placement.TableOf(chains)
@@ -153,18 +153,18 @@ func (x *projection) addChains() {
 }
 
 // asVacant returns a pool's chain as an ordinary chain that wants one copy, and has none yet.
-func (x *projection) asVacant(pooled *placement.Chain) *placement.Chain {
-	spec := x.specs[pooled.Spec]
+func (x *poolProjection) asVacant(pooled *placement.Chain) *placement.Chain {
+	spec := x.projectedSpecs[pooled.Spec]
 	if spec == nil {
 		spec = new(*pooled.Spec)
 		spec.Desired = 1
 		spec.Owned = false
-		spec.Uses = x.uses
-		x.specs[pooled.Spec] = spec
+		spec.Uses = x.usesPerChain
+		x.projectedSpecs[pooled.Spec] = spec
 	}
 	c := *pooled
 	c.Spec = spec
-	c.LastRebalance = x.state.CoolingSince(pooled)
+	c.LastRebalance = x.clusterView.CoolingSince(pooled)
 	if x.skipsCooldown(c.ID) {
 		c.LastRebalance = placement.Never
 	}
@@ -172,8 +172,8 @@ func (x *projection) asVacant(pooled *placement.Chain) *placement.Chain {
 }
 
 // addOwnerCopy adds a copy on the owner to a chain from asVacant, and an open move if a hand-over is under way.
-func (x *projection) addOwnerCopy(c *placement.Chain) {
-	o := x.state.Owner(c.ID)
+func (x *poolProjection) addOwnerCopy(c *placement.Chain) {
+	o := x.clusterView.Owner(c.ID)
 	if o == nil {
 		return
 	}
@@ -186,7 +186,7 @@ func (x *projection) addOwnerCopy(c *placement.Chain) {
 	weight := x.view.WeightOn(c, o.Node)
 	x.addUsage(o.Node, placement.Usage{Ready: 1, Weight: weight})
 	if o.Yielding == "" {
-		if x.whyKept(c) != "" {
+		if x.whyKeptOnOwner(c) != "" {
 			c.PinnedUntil = x.now.Add(placement.DurationMax)
 		}
 		return
@@ -209,20 +209,21 @@ func (x *projection) addOwnerCopy(c *placement.Chain) {
 	c.Moves = []placement.Move{m}
 }
 
-// whyHeld returns why the rules of the pool keep the rebalancer from moving c now, or "". x may be nil.
-func (x *projection) whyHeld(c *placement.Chain) string {
+// whyHeld returns why the pool's rules keep the rebalancer from moving the chain now, or "". It returns "" on a nil
+// projection.
+func (x *poolProjection) whyHeld(c *placement.Chain) string {
 	if x == nil || len(c.Moves) > 0 {
 		return ""
 	}
-	return cmp.Or(x.telemetry.Paused, x.whyKept(c))
+	return cmp.Or(x.telemetry.Paused, x.whyKeptOnOwner(c))
 }
 
-// whyKept returns why the rebalancer leaves a chain with its owner whatever the scores, or "".
-func (x *projection) whyKept(c *placement.Chain) string {
+// whyKeptOnOwner returns why the rebalancer leaves a chain with its owner whatever the scores, or "".
+func (x *poolProjection) whyKeptOnOwner(c *placement.Chain) string {
 	switch owner := x.nodes[c.Holders[0].Node]; {
 	case owner.State != placement.NodeAlive:
 		return "its owner has not renewed its lease lately, and keeps it until that expires"
-	case !x.state.Worker(owner.Incarnation).Open():
+	case !x.clusterView.Worker(owner.Incarnation).Open():
 		return "its owner is " + string(owner.Eligibility)
 	case c.Quarantine != nil:
 		return "it was blamed for crashes, and stays where it is on trial"
@@ -230,10 +231,12 @@ func (x *projection) whyKept(c *placement.Chain) string {
 	return ""
 }
 
-func (x *projection) addUsage(node NodeID, u placement.Usage) { x.usages[node] = x.usages[node].Add(u) }
+func (x *poolProjection) addUsage(node NodeID, u placement.Usage) {
+	x.usages[node] = x.usages[node].Add(u)
+}
 
 // newPass prepares a pass over the projection. Without queues, it can only explain and place single chains.
-func (x *projection) newPass(in Input, queues bool) *pass {
+func (x *poolProjection) newPass(in Input, queues bool) *pass {
 	in.View = &x.view
 	index := indexChains(&x.view, x.pool.ID, in.scorerRefuse(), queues)
 	p := newPass(Input{
@@ -245,14 +248,14 @@ func (x *projection) newPass(in Input, queues bool) *pass {
 }
 
 // workerText replaces "node" by "worker" wherever a text names a worker of the pool.
-func (x *projection) workerText(text string) string {
+func (x *poolProjection) workerText(text string) string {
 	pool := string(x.pool.ID) + ":"
 	text = strings.ReplaceAll(text, "nodes "+pool, "workers "+pool)
 	return strings.ReplaceAll(text, "node "+pool, "worker "+pool)
 }
 
 // toHandOver turns a decision to move a copy into a hand-over between workers.
-func (x *projection) toHandOver(d *placement.Decision) {
+func (x *poolProjection) toHandOver(d *placement.Decision) {
 	d.Kind = placement.KindHandOver
 	d.Mode = ""
 	d.Source = ""

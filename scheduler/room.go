@@ -7,14 +7,14 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// Limits of making room. The work of a pass is counted in searches for a target.
+// Limits on evicting copies to make room for another copy. One unit of effort is one search for a target.
 const (
-	roomNodesMax  = 8    // nodes to try for one copy
-	roomCopiesMax = 1000 // copies that may be moved away to fit one copy
-	roomLooksMax  = 4096 // copies on a node to choose from
-	roomWorkMax   = 2500
-	roomTryWork   = 5  // the work charged for one search for nodes
-	roomListWork  = 50 // the work charged for listing a node's copies
+	roomNodesMax      = 8    // nodes to try for one copy
+	roomEvictionsMax  = 1000 // copies that may be moved away to fit one copy
+	roomCandidatesMax = 4096 // copies on a node to choose from
+	roomEffortMax     = 2500
+	nodeSearchEffort  = 5  // the work charged for one search for nodes
+	copyListEffort    = 50 // the work charged for listing a node's copies
 )
 
 // roomMove is a move that frees room for another chain's copy.
@@ -32,13 +32,14 @@ type roomMove struct {
 // that had no place, and no copy returns to a node that it has left.
 func (p *pass) makeRoom(c *placement.Chain, query targetQuery, baseline placement.NodeID) bool {
 	if p.goals == nil || query.cause == placement.CauseForced || p.view.Config.BalanceMovesMax == 0 ||
-		p.roomWork >= roomWorkMax || p.view.Freeze != nil {
+		p.roomEffort >= roomEffortMax || p.view.Freeze != nil {
 		return false
 	}
 	nodes := p.goals.Cramped(c.ID, query.from, baseline)
-	query.ignoreRoom, query.budgeted = true, true
+	query.ignoreRoom, query.alreadyBudgeted = true, true
 	for _, node := range nodes[:min(len(nodes), roomNodesMax)] {
-		if node != query.avoid && !p.ignores(c, node) && p.admit(c, query, node).OK() && p.freeRoomOn(c, node) {
+		if node != query.excludedNode && !p.skipsNode(c, node) && p.checkTarget(c, query, node).OK() &&
+			p.freeRoomOn(c, node) {
 			return true
 		}
 	}
@@ -48,25 +49,25 @@ func (p *pass) makeRoom(c *placement.Chain, query targetQuery, baseline placemen
 // sharedRackScore is the score of a copy that shares a rack, once a better node has room.
 const sharedRackScore = placement.ScoreOne / 50
 
-// makeRoomToSpread makes room for one copy that shares a zone or rack only because the other nodes are full.
-// The rebalancer then moves it by the ordinary rules.
+// makeRoomToSpread makes room for one copy that shares a zone or rack only because the better nodes are full. The
+// rebalancer later moves that copy by the ordinary rules.
 func (p *pass) makeRoomToSpread(sources *sourceNodes) {
 	for _, n := range sources.nodes {
 		if n.urgency < Urgent {
 			return
 		}
 		for _, x := range sources.blockedGroups(n.id) {
-			if p.roomWork += roomTryWork; p.roomWork >= roomWorkMax {
+			if p.roomEffort += nodeSearchEffort; p.roomEffort >= roomEffortMax {
 				return
 			}
-			c := x.first
-			if p.decided[c.ID] || hasMovedOften(c) {
+			c := x.firstChain
+			if p.decidedChains[c.ID] || hasMovedOften(c) {
 				continue
 			}
 			r := p.rule(proposal{
-				kind: spreading, chain: c, from: n.id, score: sharedRackScore, query: targetQuery{noReturn: true},
+				kind: spreadingCopies, chain: c, from: n.id, score: sharedRackScore, targetQuery: targetQuery{noFormerNodes: true},
 			})
-			if r.allowOrDefer() && p.makeRoom(c, r.query, n.id) {
+			if r.allowOrDefer() && p.makeRoom(c, r.targetQuery, n.id) {
 				p.waiveWait(c, n.id)
 				return
 			}
@@ -84,23 +85,23 @@ func (p *pass) freeRoomOn(c *placement.Chain, node placement.NodeID) bool {
 	}
 	for _, m := range moves {
 		if !p.isPlanFull() {
-			r := p.rule(proposal{kind: makingRoom, chain: m.chain, from: node, to: m.to, partner: c.ID})
+			r := p.rule(proposal{kind: makingRoom, chain: m.chain, from: node, to: m.to, partnerChain: c.ID})
 			r.evict()
 		}
 	}
-	p.reserved.occupy(node, roomFor(p.view, c), 1)
-	p.roomHeld[node] = true
+	p.reservations.occupyRoom(node, roomForNewCopy(p.view, c), 1)
+	p.roomReservedOn[node] = true
 	return true
 }
 
 // findRoomMoves returns moves after which node has room for a copy of c, if it finds any.
 func (p *pass) findRoomMoves(c *placement.Chain, node placement.NodeID) (_ []roomMove, ok bool) {
 	trace := p.trace
-	p.trace = nil // an explanation is not about these chains
+	p.trace = nil // keep the checks of other chains out of the explanation
 	var moves []roomMove
 	defer func() {
 		for _, m := range moves {
-			p.reserved.moveCopy(m.chain, node, m.to, -1)
+			p.reservations.moveCopy(m.chain, node, m.to, -1)
 		}
 		p.trace = trace
 	}()
@@ -114,18 +115,18 @@ func (p *pass) findRoomMoves(c *placement.Chain, node placement.NodeID) (_ []roo
 			left = append([]*placement.Chain{}, p.evictableChains(node)...)
 		}
 		i := bestToEvict(left, node, lack)
-		if p.roomWork++; i < 0 || len(moves) == roomCopiesMax || p.roomWork > roomWorkMax {
+		if p.roomEffort++; i < 0 || len(moves) == roomEvictionsMax || p.roomEffort > roomEffortMax {
 			return nil, false
 		}
 		o := left[i]
 		left = slices.Delete(left, i, i+1)
 		to, _, ok := p.bestTarget(o, targetQuery{
-			cause: placement.CauseBalance, from: node, noReturn: true, budgeted: true,
+			cause: placement.CauseBalance, from: node, noFormerNodes: true, alreadyBudgeted: true,
 		}, placement.NoScore)
 		if ok && p.goals.Spreads(o.ID, node, to) {
-			p.reserved.moveCopy(o, node, to, 1)
+			p.reservations.moveCopy(o, node, to, 1)
 			moves = append(moves, roomMove{o, to})
-		} else if len(moves) == 0 { // other chains need not try it again
+		} else if len(moves) == 0 { // this copy cannot move, so drop it from the cached candidates
 			p.evictableCache[node] = slices.Clone(left)
 		}
 	}
@@ -135,24 +136,24 @@ func (p *pass) findRoomMoves(c *placement.Chain, node placement.NodeID) (_ []roo
 func (p *pass) evictableChains(node placement.NodeID) []*placement.Chain {
 	list, known := p.evictableCache[node]
 	if !known {
-		p.roomWork += roomListWork
+		p.roomEffort += copyListEffort
 		looked := 0
 		p.view.ChainsOn(node, func(c *placement.Chain, h *placement.Holder) bool {
 			if isReady(h) && !h.Lost && p.whyHeld(makingRoom, c) == "" {
 				list = append(list, c)
 			}
 			looked++
-			return looked < roomLooksMax
+			return looked < roomCandidatesMax
 		})
 	}
-	list = slices.DeleteFunc(list, func(c *placement.Chain) bool { return p.decided[c.ID] })
+	list = slices.DeleteFunc(list, func(c *placement.Chain) bool { return p.decidedChains[c.ID] })
 	p.evictableCache[node] = list
 	return list
 }
 
 // missingRoom returns how much more room node needs for a copy of c, once all planned moves have ended.
 func (p *pass) missingRoom(c *placement.Chain, node placement.NodeID) Holdings {
-	n, after := p.view.Node(node), p.reserved.Planned(node).plus(roomFor(p.view, c), 1)
+	n, after := p.view.Node(node), p.reservations.Planned(node).plus(roomForNewCopy(p.view, c), 1)
 	var lack Holdings
 	if n.CapacityBytes > 0 {
 		lack.Bytes = max(after.Bytes-n.CapacityBytes, 0)
@@ -189,7 +190,7 @@ func bestToEvict(chains []*placement.Chain, node placement.NodeID, lack Holdings
 }
 
 func roomText(node placement.NodeID, moves []roomMove) checkText {
-	desc := checkText{value: "too little on node " + string(node), limit: "room for the copy", change: "the room is free"}
+	desc := checkText{value: "too little on node " + string(node), limit: "room for the copy", remedy: "the room is free"}
 	desc.text = fmt.Sprintf("node %s has room only when copies that are leaving it are gone", node)
 	if len(moves) > 0 {
 		desc.text = fmt.Sprintf("node %s has no room yet: chain %s moves to node %s first", node, moves[0].chain.ID,

@@ -46,12 +46,12 @@ type Scores interface {
 	// Score returns how good node is, or would be, for chain. ok is false if the node has
 	// no score; the rebalancer never moves a copy off such a node.
 	Score(chain placement.ChainID, node placement.NodeID) (score float64, ok bool)
-	// Choose returns the best node among those for which admit returns true. Scores are
-	// those after the copy on victim ("" = none) has moved there. ok is false if no node
-	// scores higher than above; [placement.NoScore] accepts any score.
+	// Choose returns the best node that admit accepts. Each node is scored as if the victim's copy had moved there;
+	// the victim is "" for a new copy. The parameter above is the score to beat, and [placement.NoScore] accepts any
+	// score. ok is false if no node qualifies.
 	Choose(chain placement.ChainID, victim placement.NodeID, above placement.Score, admit func(placement.NodeID) bool) (node placement.NodeID, score float64, ok bool)
-	// Worse reports whether the copy on a should move rather than the one on b, if both
-	// have the same score. If neither is worse, the one with the lower id moves.
+	// Worse breaks a tie between two holders with the same score: it reports whether the first holder's copy should
+	// move. If neither holder is worse, the copy on the lower node id moves.
 	Worse(chain placement.ChainID, a, b placement.NodeID) bool
 	// Axes returns the components of a score in a fixed order, and the name of the one that
 	// limits it ("" = none).
@@ -107,10 +107,10 @@ func (c *Custom) Bind(view *placement.View, _ placement.Facts, r *Reservations) 
 
 func (c *Custom) bind(view *placement.View, r *Reservations) customScores {
 	var watch *scoring.Watch
-	if r != nil { // a test of a scorer may have none
-		watch = r.watch
+	if r != nil { // tests of scorers may pass nil
+		watch = r.scorerGuard
 	}
-	return customScores{c.watched(watch, view), view, r, watch}
+	return customScores{c.withGuard(watch, view), view, r, watch}
 }
 
 // Traits implements [PlacementScorer].
@@ -119,12 +119,13 @@ func (c *Custom) Traits() Traits { return Traits{Refuse: c.Refuse, Volatile: tru
 // customScores are the scores of a [Custom] for one pass.
 type customScores struct {
 	*Custom
-	view  *placement.View
-	r     *Reservations
-	watch *scoring.Watch
+	view         *placement.View
+	reservations *Reservations
+	scorerGuard  *scoring.Watch
 }
 
-// Functions returns the user's functions as this pass must call them. Package scorer uses it.
+// Functions returns the user's functions, wrapped to cache scores and to guard against panics. Package scorer calls
+// it.
 func (s customScores) Functions() *Custom { return s.Custom }
 
 func (s customScores) Score(chain placement.ChainID, node placement.NodeID) (float64, bool) {
@@ -141,7 +142,8 @@ func (s customScores) Choose(chain placement.ChainID, _ placement.NodeID, above 
 	s.view.Nodes.Ascend("", func(id placement.NodeID, _ *placement.Node) bool {
 		value, ok := s.Score(chain, id)
 		score, finite := placement.ScoreOf(value)
-		if !ok || !finite || score < highest || score == highest && (!found || s.r.Load(id) >= s.r.Load(best)) || !admit(id) {
+		if !ok || !finite || score < highest ||
+			score == highest && (!found || s.reservations.Load(id) >= s.reservations.Load(best)) || !admit(id) {
 			return true
 		}
 		best, exact, highest, found = id, value, score, true

@@ -15,24 +15,25 @@ import (
 // builtInName is the name of the built-in scorer, when no user's code is added to it.
 const builtInName = "built-in"
 
-// stageTime is how long the scorer's calls may take in one stage. With a slow scorer, a pass then ends early, so
-// its plan is not outdated, and the next repair does not wait for the rebalancer to examine every chain.
-const stageTime = 250 * time.Millisecond
+// scorerTimePerStage limits the total time of the scorer's calls in one stage. The limit ends a pass early if the
+// scorer is slow. Without it, the plan would be outdated, and repairs would wait while the rebalancer examines
+// every chain.
+const scorerTimePerStage = 250 * time.Millisecond
 
-// isOutOfTime reports whether the scorer's calls have used up stageTime in this stage. examined is the number of
-// chains that the stage has examined; 0 restarts the measurement.
+// isOutOfTime reports whether the scorer's calls have used up scorerTimePerStage in this stage. examined is the
+// number of chains that the stage has examined; 0 restarts the measurement.
 func (p *pass) isOutOfTime(examined int) bool {
 	if p.Watch == nil || p.Work == 0 {
 		return false
 	}
 	if examined == 0 {
-		p.stageBegan = p.Watch.Spent()
+		p.scorerTimeBeforeStage = p.Watch.Spent()
 	}
-	return p.Watch.Spent()-p.stageBegan >= stageTime
+	return p.Watch.Spent()-p.scorerTimeBeforeStage >= scorerTimePerStage
 }
 
-// whyPaused returns why evictions are paused because of the scorer, such as a panic, or "" if they are not.
-func (p *pass) whyPaused() string {
+// whyEvictionsPaused returns why evictions are paused because of the scorer, such as a panic, or "" if they are not.
+func (p *pass) whyEvictionsPaused() string {
 	if p.Watch == nil {
 		return ""
 	}
@@ -45,7 +46,7 @@ func (p *pass) whyPaused() string {
 // withdrawEvictions removes the rebalancer's decisions from the plan if the scorer has panicked after they were
 // made. The answers that the scorer gave before the panic cannot be trusted either.
 func (p *pass) withdrawEvictions() {
-	if p.whyPaused() == "" {
+	if p.whyEvictionsPaused() == "" {
 		return
 	}
 	p.plan.Decisions = slices.DeleteFunc(p.plan.Decisions, func(d placement.Decision) bool {
@@ -62,15 +63,15 @@ type chainAndNode struct {
 	node  *placement.Node
 }
 
-// answersMax limits the entries of an answerCache, and so the memory of a pass over many nodes.
-const answersMax = 1 << 18
+// cachedAnswersMax limits the entries of an answerCache, and so the memory of a pass over many nodes.
+const cachedAnswersMax = 1 << 18
 
 // get returns the cached answer for a chain and a node. On a miss, it calls ask.
 func (a answerCache[T]) get(c *placement.Chain, n *placement.Node, ask func() T) T {
 	answer, known := a[chainAndNode{c, n}]
 	if !known {
 		answer = ask()
-		if len(a) >= answersMax {
+		if len(a) >= cachedAnswersMax {
 			clear(a)
 		}
 		a[chainAndNode{c, n}] = answer
@@ -78,14 +79,15 @@ func (a answerCache[T]) get(c *placement.Chain, n *placement.Node, ask func() T)
 	return answer
 }
 
-// answer is the result of a call of Score.
-type answer struct {
+// scoreAnswer is the result of a call of Score.
+type scoreAnswer struct {
 	score float64
 	ok    bool
 }
 
-// askScore makes one call of Score.
-func askScore(w *scoring.Watch, chain ChainID, node NodeID, score func() (float64, bool)) (a answer) {
+// askScore calls the user's Score function once, and records a fault if the call panics or the score is out of
+// range.
+func askScore(w *scoring.Watch, chain ChainID, node NodeID, score func() (float64, bool)) (a scoreAnswer) {
 	call := scoring.Call{Method: "Score", Chain: chain, Node: node}
 	w.Do(call, func() { a.score, a.ok = score() })
 	if a.ok {
@@ -122,12 +124,12 @@ func checkChoice(w *scoring.Watch, v *placement.View, call scoring.Call, node No
 	return false
 }
 
-// noAnswer is the reason for refusing a node when the user's Refuse function hangs or panics.
-const noAnswer = "its Refuse does not answer"
+// noAnswerReason is the reason for refusing a node when the user's Refuse function hangs or panics.
+const noAnswerReason = "its Refuse does not answer"
 
-// watchedRefuse wraps a user's Refuse function in the watch, and caches its answers. If the function hangs or
-// panics, the node keeps its copy, but gets no new one.
-func watchedRefuse(w *scoring.Watch, v *placement.View, refuse refuseFunc) refuseFunc {
+// guardedRefuse wraps a user's Refuse function to guard against hangs and panics, and to cache its answers. If the
+// function gives no answer, the node keeps its copy, but gets no new one.
+func guardedRefuse(w *scoring.Watch, v *placement.View, refuse refuseFunc) refuseFunc {
 	if w == nil || refuse == nil {
 		return refuse
 	}
@@ -149,18 +151,18 @@ func watchedRefuse(w *scoring.Watch, v *placement.View, refuse refuseFunc) refus
 					f.Example = fmt.Sprintf("chain %s lacks %s, but %v gives no answer", c.ID, lacks, call)
 				})
 			}
-			return noAnswer
+			return noAnswerReason
 		})
 	}
 }
 
-// watched returns a copy of the scorer for one pass, whose functions are called through the watch.
-func (c *Custom) watched(w *scoring.Watch, v *placement.View) *Custom {
-	out := &Custom{Name: c.Name, Refuse: watchedRefuse(w, v, c.Refuse)}
+// withGuard returns a copy of the scorer for one pass, whose functions are guarded against hangs and panics.
+func (c *Custom) withGuard(w *scoring.Watch, v *placement.View) *Custom {
+	out := &Custom{Name: c.Name, Refuse: guardedRefuse(w, v, c.Refuse)}
 	if c.Score != nil {
-		known := answerCache[answer]{}
+		known := answerCache[scoreAnswer]{}
 		out.Score = func(chain *placement.Chain, n *placement.Node) (float64, bool) {
-			a := known.get(chain, n, func() answer {
+			a := known.get(chain, n, func() scoreAnswer {
 				return askScore(w, chain.ID, n.ID, func() (float64, bool) { return c.Score(chain, n) })
 			})
 			return a.score, a.ok
@@ -175,39 +177,39 @@ func (c *Custom) watched(w *scoring.Watch, v *placement.View) *Custom {
 	return out
 }
 
-// bind returns the scores of the pass, or nil if the scorer panics.
-func (p *pass) bind() (scores Scores) {
-	p.Watch.Do(scoring.Call{Method: "Bind"}, func() { scores = p.Scorer.Bind(p.view, p.Facts, p.reserved) })
+// bindScorer returns the scores of the pass, or nil if the scorer panics.
+func (p *pass) bindScorer() (scores Scores) {
+	p.Watch.Do(scoring.Call{Method: "Bind"}, func() { scores = p.Scorer.Bind(p.view, p.Facts, p.reservations) })
 	switch scores.(type) {
 	case nil, customScores, simpleScores:
 		return scores
 	}
-	if p.Watch == nil || goalScoresOf(scores) != nil { // the built-in scorer's Custom already watches the user's code
+	if p.Watch == nil || goalScoresOf(scores) != nil { // the built-in scorer guards the user's code itself
 		return scores
 	}
-	return &watchedScores{Scores: scores, p: p, known: answerCache[answer]{}}
+	return &guardedScores{Scores: scores, p: p, scoreCache: answerCache[scoreAnswer]{}}
 }
 
-// watchedScores calls the [Scores] of a user through the watch of a pass.
-type watchedScores struct {
+// guardedScores wraps a user's [Scores], so that Input.Watch guards each call against hangs and panics.
+type guardedScores struct {
 	Scores
-	p       *pass
-	known   answerCache[answer]
-	version int // the Reservations.Version for which the cached scores are valid
+	p                   *pass
+	scoreCache          answerCache[scoreAnswer]
+	reservationsVersion int // the Reservations.Version for which the cached scores are valid
 }
 
-func (s *watchedScores) Score(chain ChainID, node NodeID) (float64, bool) {
-	if version := s.p.reserved.Version(); version != s.version {
-		clear(s.known)
-		s.version = version
+func (s *guardedScores) Score(chain ChainID, node NodeID) (float64, bool) {
+	if version := s.p.reservations.Version(); version != s.reservationsVersion {
+		clear(s.scoreCache)
+		s.reservationsVersion = version
 	}
-	a := s.known.get(s.p.view.Chain(chain), s.p.view.Node(node), func() answer {
+	a := s.scoreCache.get(s.p.view.Chain(chain), s.p.view.Node(node), func() scoreAnswer {
 		return askScore(s.p.Watch, chain, node, func() (float64, bool) { return s.Scores.Score(chain, node) })
 	})
 	return a.score, a.ok
 }
 
-func (s *watchedScores) Choose(
+func (s *guardedScores) Choose(
 	chain ChainID, victim NodeID, above placement.Score, admit func(NodeID) bool,
 ) (node NodeID, score float64, ok bool) {
 	call := scoring.Call{Method: "Choose", Chain: chain}
@@ -215,18 +217,18 @@ func (s *watchedScores) Choose(
 	return node, score, ok && checkChoice(s.p.Watch, s.p.view, call, node, score)
 }
 
-func (s *watchedScores) Worse(chain ChainID, a, b NodeID) (worse bool) {
+func (s *guardedScores) Worse(chain ChainID, a, b NodeID) (worse bool) {
 	s.p.Watch.Do(scoring.Call{Method: "Worse", Chain: chain}, func() { worse = s.Scores.Worse(chain, a, b) })
 	return worse
 }
 
-func (s *watchedScores) Axes(chain ChainID, node NodeID) (components []Axis, limiting string) {
+func (s *guardedScores) Axes(chain ChainID, node NodeID) (components []Axis, limiting string) {
 	call := scoring.Call{Method: "Axes", Chain: chain, Node: node}
 	s.p.Watch.Do(call, func() { components, limiting = s.Scores.Axes(chain, node) })
 	return components, limiting
 }
 
-func (s *watchedScores) Movable(class *Class, node NodeID) (movable bool) {
+func (s *guardedScores) Movable(class *Class, node NodeID) (movable bool) {
 	s.p.Watch.Do(scoring.Call{Method: "Movable", Node: node}, func() { movable = s.Scores.Movable(class, node) })
 	return movable
 }

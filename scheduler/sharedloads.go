@@ -11,17 +11,17 @@ import (
 // as soon as n1 hands that chain over. So a move for load must also help if each chain's load is shared equally
 // among its copies, a figure that no hand-over changes.
 
-// loadMarginMin is the fraction by which the target's load after the move must stay below the source's load before
-// it. Package scorer has the same margin.
+// loadMarginMin is the margin that a move for load needs: the target's new load must be this fraction below the
+// source's old load. Package scorer has the same margin.
 const loadMarginMin = 0.04
 
 // equalShareDeltas returns how each node's planned load would change if every owned chain's load were shared
 // equally among its copies. It returns nil if loads are steady, or if no measured chain can be handed over.
 func (p *pass) equalShareDeltas() map[placement.NodeID]int64 {
-	if !p.sharesKnown && p.view.Loads.Variation > 0 && p.view.NodesOwn() {
+	if !p.shareDeltasCached && p.view.Loads.Variation > 0 && p.view.NodesOwn() {
 		p.shareDeltas = p.computeShareDeltas()
 	}
-	p.sharesKnown = true
+	p.shareDeltasCached = true
 	return p.shareDeltas
 }
 
@@ -65,38 +65,38 @@ func (p *pass) updateShareDeltas(c *placement.Chain, from, to placement.NodeID) 
 	}
 }
 
-// precedesHandOvers reports whether the copy may move without waiting for hand-overs, which even out the load
+// mayPrecedeHandOvers reports whether the copy may move without waiting for hand-overs, which even out the load
 // without copying data. Normally they take only a moment, so the copy waits for any that would help. If copies are
 // placed by long-term averages, the wait is longer, so a move for a higher-priority goal than even load goes ahead.
-func (r *ruling) precedesHandOvers() bool {
+func (r *ruling) mayPrecedeHandOvers() bool {
 	p := r.p
 	return !p.handOversHelp(r.from) ||
 		(p.usesAverages() && p.goals != nil && p.goals.Outranked(r.chain.ID, r.from, r.from))
 }
 
-// outlastsHandOvers reports whether the move would still even out the load after owners have changed. Moves for
+// helpsAfterHandOvers reports whether the move would still even out the load after owners have changed. Moves for
 // other reasons than load always pass.
-func (r *ruling) outlastsHandOvers() bool {
+func (r *ruling) helpsAfterHandOvers() bool {
 	p := r.p
 	more := p.equalShareDeltas()
 	if more == nil || r.limitingComponent().Name != LoadAxis {
 		return true
 	}
-	size := relativeCapacities(p.view, p.index.nodes.open)
-	from := float64(p.reserved.Load(r.from)+more[r.from]) / size(r.from)
-	to := float64(p.reserved.Load(r.to)+more[r.to]+p.meanCopyWeight(r.chain)) / size(r.to)
+	size := relativeCapacities(p.view, p.index.nodes.openNodes)
+	from := float64(p.reservations.Load(r.from)+more[r.from]) / size(r.from)
+	to := float64(p.reservations.Load(r.to)+more[r.to]+p.meanCopyWeight(r.chain)) / size(r.to)
 	return from-to > loadMarginMin*from
 }
 
-func (r *ruling) lastingText() checkText {
+func (r *ruling) temporaryLoadText() checkText {
 	if r.p.pool != nil {
-		return checkText{text: whyStarting}
+		return checkText{text: startingText}
 	}
 	if r.to == "" {
 		text := fmt.Sprintf("node %s first hands over chains that it owns, which lowers its load without a copy", r.from)
-		return checkText{text: text, change: "these hand-overs are done"}
+		return checkText{text: text, remedy: "these hand-overs are done"}
 	}
 	text := fmt.Sprintf("node %s has more load than node %s only with the present owners, which hand-overs change",
 		r.from, r.to)
-	return checkText{text: text, change: "the loads of the owned chains become steady"}
+	return checkText{text: text, remedy: "the loads of the owned chains become steady"}
 }

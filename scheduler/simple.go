@@ -22,10 +22,11 @@ type (
 // The methods may be called concurrently. They should be fast, because the leader asks about
 // every copy on every tick. While they hang or panic, evictions pause, and all else goes on.
 //
-// In a pool that the scorer places, the nodes are workers, POOL:SESSION. If Score has no opinion of
-// one, it is asked about the worker's name. BestAlternative may return either, and exclude has both.
+// In a pool that the scorer places, each node is a worker, with the id POOL:SESSION. If Score returns false for
+// that id, Score is called again with the worker's name. BestAlternative may return an id or a name, and its
+// exclude list has both forms.
 //
-// It may have a third method, Name() string; see [Traits]. Otherwise it is named after its type.
+// A scorer may also have a method Name() string; see [Traits]. Without that method, it is named after its type.
 type Simple interface {
 	// Score returns how good node is for chain, or false if it has no opinion. A copy
 	// without a score stays where it is.
@@ -66,7 +67,7 @@ type simpleScorer struct {
 }
 
 func (s *simpleScorer) Bind(view *placement.View, _ placement.Facts, r *Reservations) Scores {
-	return simpleScores{s.bind(view, r), withNames(s.simple, view)}
+	return simpleScores{s.bind(view, r), withWorkerNames(s.simple, view)}
 }
 
 // simpleScores are the scores of a [Simple] for one pass.
@@ -75,12 +76,12 @@ type simpleScores struct {
 	simple Simple
 }
 
-// unknownNodesMax is how many alternatives that are not in the cluster, such as removed nodes, one
-// choice can skip. A scorer could name such nodes forever.
+// unknownNodesMax bounds the extra calls of BestAlternative in one choice. Without it, a scorer that keeps naming
+// unknown nodes, such as removed ones, would be asked forever.
 const unknownNodesMax = 64
 
-// Choose asks for alternatives until one is admitted. The first answer usually is. If not, all
-// nodes that are not admitted are excluded at once, since there may be a thousand.
+// Choose calls BestAlternative until admit accepts the answer, which usually happens at once. After the first
+// rejection, it excludes every node that admit rejects, to avoid one call per node in a large cluster.
 func (s simpleScores) Choose(chain ChainID, _ NodeID, above placement.Score, admit func(NodeID) bool) (NodeID, float64, bool) {
 	c := s.view.Chain(chain)
 	if c == nil {
@@ -91,7 +92,7 @@ func (s simpleScores) Choose(chain ChainID, _ NodeID, above placement.Score, adm
 		exclude = append(exclude, c.Holders[i].Node)
 	}
 	for try := range s.view.Nodes.Len() + unknownNodesMax {
-		node, value, ok := s.alternative(chain, exclude)
+		node, value, ok := s.askBestAlternative(chain, exclude)
 		score, finite := placement.ScoreOf(value)
 		if !ok || slices.Contains(exclude, node) || finite && score <= above {
 			break
@@ -112,12 +113,12 @@ func (s simpleScores) Choose(chain ChainID, _ NodeID, above placement.Score, adm
 	return "", 0, false
 }
 
-// alternative makes one call of BestAlternative.
-func (s simpleScores) alternative(chain ChainID, exclude []NodeID) (node NodeID, score float64, ok bool) {
+// askBestAlternative makes one call of BestAlternative.
+func (s simpleScores) askBestAlternative(chain ChainID, exclude []NodeID) (node NodeID, score float64, ok bool) {
 	call := scoring.Call{Method: "BestAlternative", Chain: chain}
-	s.watch.Do(call, func() { node, score, ok = s.simple.BestAlternative(chain, slices.Clone(exclude)) })
+	s.scorerGuard.Do(call, func() { node, score, ok = s.simple.BestAlternative(chain, slices.Clone(exclude)) })
 	if ok {
-		checkChoice(s.watch, s.view, call, node, score)
+		checkChoice(s.scorerGuard, s.view, call, node, score)
 	}
 	return node, score, ok
 }

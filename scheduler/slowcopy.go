@@ -9,27 +9,29 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// The source may be what is slow, so trying other targets must cost little: at most slowTriesMax in a row, which
-// together take at most 1/slowTriesShare of the time that the copy still needs.
+// Limits on restarting a slow copy on another target. If the source is the slow node, restarts are wasted. So there
+// are at most retargetsMax in a row, and together they take at most 1/retargetTimeDivisor of the copy's remaining
+// time.
 const (
-	slowTriesMax   = 10
-	slowTriesShare = 4
+	retargetsMax        = 10
+	retargetTimeDivisor = 4
 )
 
-// tooSlow returns why the copy of an open move should be made on another node, or "" if it should go on
+// whyTooSlow returns why the copy of an open move should be made on another node, or "" if it should go on
 // (docs/internals/rules.md#s35).
-func (p *pass) tooSlow(c *placement.Chain, m *placement.Move) string {
-	if m.Phase != placement.MovePulling || m.Marked == placement.Never || c.Failures >= slowTriesMax ||
+func (p *pass) whyTooSlow(c *placement.Chain, m *placement.Move) string {
+	if m.Phase != placement.MovePulling || m.Marked == placement.Never || c.Failures >= retargetsMax ||
 		p.view.LiveCount(c) == 0 || p.view.Freeze != nil || p.view.RepairPause != nil {
 		return "" // the copy's speed is unknown, or it could not be restarted elsewhere
 	}
 	size, deadline := max(m.BytesTotal, p.view.SizeOf(c)), p.view.Config.MoveDeadline
 	waited := p.Now.Sub(c.Holder(m.To).Since)
 	seconds := p.secondsLeft(m, size, waited.Seconds())
-	if waited < deadline || slowTriesShare*float64(c.Failures+1)*deadline.Seconds() > seconds {
+	if waited < deadline || retargetTimeDivisor*float64(c.Failures+1)*deadline.Seconds() > seconds {
 		return ""
 	}
-	// The rates of nodes change without a revision, so those of the index may be old.
+	// Read the nodes' copy rates from the input's view. Rates change without a new revision, so the index may be
+	// stale.
 	faster := pulls.FasterNodes(p.View, m.To, size, seconds)
 	if faster == nil || !p.mayRetarget(c, m) {
 		return ""
@@ -37,8 +39,8 @@ func (p *pass) tooSlow(c *placement.Chain, m *placement.Move) string {
 	without := c.Clone()
 	without.Holders = slices.DeleteFunc(without.Holders, func(h placement.Holder) bool { return h.Node == m.To })
 	without.Moves = slices.DeleteFunc(without.Moves, func(other placement.Move) bool { return other.ID == m.ID })
-	query := targetQuery{cause: m.Cause, from: m.From, budgeted: true}
-	i := slices.IndexFunc(faster, func(id placement.NodeID) bool { return p.admit(without, query, id).OK() })
+	query := targetQuery{cause: m.Cause, from: m.From, alreadyBudgeted: true}
+	i := slices.IndexFunc(faster, func(id placement.NodeID) bool { return p.checkTarget(without, query, id).OK() })
 	if i < 0 {
 		return ""
 	}
@@ -61,9 +63,9 @@ func (p *pass) secondsLeft(m *placement.Move, size int64, waited float64) float6
 	return waited
 }
 
-// mayRetarget reports whether finishing a move soon matters more than keeping its target. An operator's move goes
-// where it was sent. The rebalancer's move may take its time, unless a copy of the chain has to leave its node:
-// that can only begin when this move has ended (docs/internals/rules.md#s7).
+// mayRetarget reports whether a slow move may be restarted on another target. A forced move always keeps its
+// target. A balance move is restarted only if some copy of the chain has to leave its node, because that copy must
+// wait until the slow move ends (docs/internals/rules.md#s7).
 func (p *pass) mayRetarget(c *placement.Chain, m *placement.Move) bool {
 	if m.Cause != placement.CauseBalance {
 		return m.Cause != placement.CauseForced

@@ -15,8 +15,8 @@ type sourceNodes struct {
 	order evictionOrder
 	nodes []sourceNode
 
-	last     nodeCopy // the copy that the stage examined last
-	examined int
+	lastExamined  nodeCopy // the copy that the stage examined last
+	examinedCount int
 }
 
 // sourceNode is a node with its urgency when the stage began.
@@ -35,7 +35,7 @@ type nodeCopy struct {
 type copySeq = iter.Seq2[placement.ChainID, *Class]
 
 func newSourceNodes(p *pass) *sourceNodes {
-	sources := &sourceNodes{p: p, last: nodeCopy{p.Cursor.BalanceNode, p.Cursor.Balance}}
+	sources := &sourceNodes{p: p, lastExamined: nodeCopy{p.Cursor.BalanceNode, p.Cursor.Balance}}
 	if p.goals != nil {
 		sources.order = p.goals.evictionOrder
 	} else {
@@ -54,7 +54,7 @@ func newSourceNodes(p *pass) *sourceNodes {
 func (sources *sourceNodes) movableClasses(node placement.NodeID) iter.Seq[*classCopies] {
 	return func(yield func(*classCopies) bool) {
 		if s := sources.p.index.copiesOn[node]; s != nil {
-			for _, c := range s.copies {
+			for _, c := range s.classes {
 				if sources.p.scores.Movable(&c.class, node) && !yield(c) {
 					return
 				}
@@ -72,9 +72,9 @@ func (sources *sourceNodes) urgency(node placement.NodeID) (most float64, ok boo
 	return most, ok
 }
 
-// resumeAfter returns the nodes and their movable copies in cyclic order, starting after the given copy. A node
-// that has given up a copy is queued again, ahead of the nodes that are less urgent now. Otherwise their copies
-// could take the room that its heavy copies need.
+// resumeAfter yields the nodes with their movable copies. It starts after the given copy, and wraps around. A node
+// that has given up a copy is queued again, ahead of all less urgent nodes. Otherwise the less urgent nodes could
+// fill the room that the urgent node's heavy copies need.
 func (sources *sourceNodes) resumeAfter(
 	node placement.NodeID, chain placement.ChainID,
 ) iter.Seq2[placement.NodeID, copySeq] {
@@ -85,11 +85,11 @@ func (sources *sourceNodes) resumeAfter(
 	return func(yield func(placement.NodeID, copySeq) bool) {
 		queue, after := slices.Concat(sources.nodes[at:], sources.nodes[:at]), chain
 		for len(queue) > 0 {
-			id, before := queue[0].id, len(sources.p.decided)
-			if !yield(id, copiesAfter(sources.copies(id), after)) {
+			id, before := queue[0].id, len(sources.p.decidedChains)
+			if !yield(id, copiesAfter(sources.movableCopies(id), after)) {
 				return
 			}
-			if queue, after = queue[1:], ""; len(sources.p.decided) == before {
+			if queue, after = queue[1:], ""; len(sources.p.decidedChains) == before {
 				continue
 			}
 			if now, ok := sources.urgency(id); ok {
@@ -100,7 +100,7 @@ func (sources *sourceNodes) resumeAfter(
 			}
 		}
 		if chain != "" {
-			yield(node, copiesUpTo(sources.copies(node), chain))
+			yield(node, copiesUpTo(sources.movableCopies(node), chain))
 		}
 	}
 }
@@ -151,7 +151,7 @@ func (sources *sourceNodes) blockedGroups(node placement.NodeID) []*similarCopie
 			}
 		}
 	}
-	slices.SortFunc(list, func(a, b *similarCopies) int { return cmp.Compare(a.first.ID, b.first.ID) })
+	slices.SortFunc(list, func(a, b *similarCopies) int { return cmp.Compare(a.firstChain.ID, b.firstChain.ID) })
 	return list
 }
 
@@ -176,13 +176,12 @@ func (sources *sourceNodes) movableGroups(node placement.NodeID) []movableGroup 
 	return list
 }
 
-// scatterMin is the smallest group of unequal copies that is tried in scattered order instead of by id. In a
-// smaller group, a bias by name matters little, and the first copy is the best choice, because only its gain is
-// known.
-const scatterMin = 8
+// scatterGroupSizeMin is the size at which a group of unequal copies is tried in scattered order, to avoid a bias
+// by chain id. Smaller groups are tried in id order, because the gain was estimated for their first copy.
+const scatterGroupSizeMin = 8
 
-// copies returns the chains with a movable copy on node, those that gain most first.
-func (sources *sourceNodes) copies(node placement.NodeID) copySeq {
+// movableCopies returns the chains with a movable copy on node, those that gain most first.
+func (sources *sourceNodes) movableCopies(node placement.NodeID) copySeq {
 	return func(yield func(placement.ChainID, *Class) bool) {
 		list := sources.movableGroups(node)
 		slices.SortFunc(list, func(a, b movableGroup) int {
@@ -190,8 +189,8 @@ func (sources *sourceNodes) copies(node placement.NodeID) copySeq {
 		})
 		for _, x := range list {
 			order := x.chains.Scatter
-			equal := x.weight == sources.p.view.WeightOn(x.first, node)*int64(x.chains.Len())
-			if !equal && x.chains.Len() < scatterMin {
+			equal := x.totalWeight == sources.p.view.WeightOn(x.firstChain, node)*int64(x.chains.Len())
+			if !equal && x.chains.Len() < scatterGroupSizeMin {
 				order = x.chains.Scan
 			}
 			for id := range order {
@@ -217,26 +216,26 @@ func (sources *sourceNodes) countCopies() int {
 // weightOrder orders evictions for scorers other than the built-in one: the most loaded nodes first, and on each
 // node the copies whose move evens out the load best.
 type weightOrder struct {
-	p    *pass
-	size func(placement.NodeID) float64
-	mean float64 // load per capacity
-	room float64 // how much weight the least loaded node is below its fair share
+	p              *pass
+	capacityOf     func(placement.NodeID) float64
+	meanLoad       float64 // load per capacity
+	largestDeficit float64 // how much weight the least loaded node is below its fair share
 }
 
 func newWeightOrder(p *pass) *weightOrder {
-	open := p.index.nodes.open
-	o := &weightOrder{p: p, size: relativeCapacities(p.view, open)}
+	open := p.index.nodes.openNodes
+	o := &weightOrder{p: p, capacityOf: relativeCapacities(p.view, open)}
 	for _, id := range open {
-		o.mean += float64(p.reserved.Load(id)) / float64(len(open))
+		o.meanLoad += float64(p.reservations.Load(id)) / float64(len(open))
 	}
 	for _, id := range open {
-		o.room = max(o.room, o.mean*o.size(id)-float64(p.reserved.Load(id)))
+		o.largestDeficit = max(o.largestDeficit, o.meanLoad*o.capacityOf(id)-float64(p.reservations.Load(id)))
 	}
 	return o
 }
 
 func (o *weightOrder) Urgency(_ *Class, node placement.NodeID) float64 {
-	return float64(o.p.reserved.Load(node)) / o.size(node)
+	return float64(o.p.reservations.Load(node)) / o.capacityOf(node)
 }
 
 // evenTolerance is the fraction by which a node's load may differ from its fair share, and still count as even.
@@ -246,9 +245,9 @@ const evenTolerance = 0.05
 // within evenTolerance counts only a tenth, because one move that gets both nodes close is better than several
 // moves that make them exactly even.
 func (o *weightOrder) Gain(_ *Class, node placement.NodeID, c *placement.Chain, _ bool) (float64, bool) {
-	fair, w := o.mean*o.size(node), float64(o.p.view.WeightOn(c, node))
+	fair, w := o.meanLoad*o.capacityOf(node), float64(o.p.view.WeightOn(c, node))
 	away := func(x float64) float64 { return max(math.Abs(x)-evenTolerance*fair, 0) + math.Abs(x)/10 }
-	return -away(float64(o.p.reserved.Load(node))-w-fair) - away(o.room-w), true
+	return -away(float64(o.p.reservations.Load(node))-w-fair) - away(o.largestDeficit-w), true
 }
 
 func (*weightOrder) MayLeave(*Class, placement.NodeID, *placement.Chain) bool { return true }

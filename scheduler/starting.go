@@ -2,37 +2,37 @@ package scheduler
 
 import "slices"
 
-const whyStarting = "its owner is busier only because of chains that have just been started, and may yet fail or end"
+const startingText = "its owner is busier only because of chains that have just been started, and may yet fail or end"
 
 // sumStartingLoad adds up, for each worker, the load of the chains that may yet fail to start.
-func (x *projection) sumStartingLoad() {
+func (x *poolProjection) sumStartingLoad() {
 	if x.telemetry == nil {
 		return
 	}
 	x.startingLoad = map[NodeID]int64{}
 	for _, id := range x.telemetry.Starting {
-		if c, o := x.view.Chain(id), x.state.Owner(id); c != nil && !o.Vacant() {
+		if c, o := x.view.Chain(id), x.clusterView.Owner(id); c != nil && !o.Vacant() {
 			x.startingLoad[o.Node] += x.view.WeightOn(c, o.Node)
 		}
 	}
 }
 
-// helpsWithoutStarting reports whether a move that evens out a pool is still needed without the load of the chains
-// that may yet fail to start (docs/internals/rules.md#w16). Other moves, such as those for a user's score, always
-// pass.
-func (r *ruling) helpsWithoutStarting() bool {
+// helpsWithoutStartingChains reports whether a move that evens out a pool is still needed without the load of the
+// chains that may yet fail to start (docs/internals/rules.md#w16). Other moves, such as those for a user's score,
+// always pass.
+func (r *ruling) helpsWithoutStartingChains() bool {
 	p, x := r.p, r.p.pool
 	if x == nil || p.goals == nil || x.startingLoad[r.from] == 0 {
 		return true
 	}
-	if r.kind != evicting {
+	if r.kind != evictingWorst {
 		return false
 	}
 	if r.limitingComponent().Goal() != GoalLevel || r.scoredBy() != "" {
 		return true
 	}
 	fill := func(node NodeID, more int64) float64 {
-		return float64(p.reserved.Load(node)-x.startingLoad[node]+more) / float64(p.view.Node(node).LoadCapacity)
+		return float64(p.reservations.Load(node)-x.startingLoad[node]+more) / float64(p.view.Node(node).LoadCapacity)
 	}
 	_, starting := slices.BinarySearch(x.telemetry.Starting, r.chain.ID)
 	return !starting && fill(r.from, 0) > fill(r.to, p.view.WeightOn(r.chain, r.from))

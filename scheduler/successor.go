@@ -30,9 +30,12 @@ func lagsAtMost(c *placement.Chain, node NodeID, lag lagFunc, limit time.Duratio
 	return fit && behind <= limit
 }
 
-// successor is [placement.View.Successor] for an owner that has to go. Clients wait until the successor of
-// a primary has caught up, so among healthy, eligible nodes it prefers those that lag least.
-func successor(v *placement.View, c *placement.Chain, lag lagFunc, owned func(*placement.Node) int) *placement.Node {
+// pickSuccessor chooses the next owner when the current owner must give up the chain; see
+// [placement.View.Successor]. For a database, it prefers the healthy, eligible replicas that lag least, because
+// clients wait until the new primary has caught up.
+func pickSuccessor(
+	v *placement.View, c *placement.Chain, lag lagFunc, owned func(*placement.Node) int,
+) *placement.Node {
 	if c.Spec.Acks != nil {
 		for _, limit := range [...]time.Duration{0, placement.LagSmall / 4} {
 			if n := v.Successor(c, withLagLimit(c, lag, limit, owned)); n != nil && !n.Impaired() &&

@@ -25,7 +25,7 @@ func (r *ruling) unreplicatedText() checkText {
 		text: fmt.Sprintf("balance leaves the chain alone, because the primary on node %s has what is not "+
 			"replicated: %s", r.p.view.Owner(id).Node, what),
 		value: what, limit: "nothing",
-		change: fmt.Sprintf("the primary no longer has that, or an operator gives it up (holdfast chain handover %s)", id),
+		remedy: fmt.Sprintf("the primary no longer has that, or an operator gives it up (holdfast chain handover %s)", id),
 	}
 }
 

@@ -18,17 +18,17 @@ import (
 // data.
 var curves = map[string]func(x []float64) float64{
 	"slope":  func(x []float64) float64 { return slopeAt(x[0]) },
-	"score":  func(x []float64) float64 { return scoreOf(x[0]) },
+	"score":  func(x []float64) float64 { return scoreForPriceExcess(x[0]) },
 	"busy":   func(x []float64) float64 { return relief.QueueHealth(x[0]) },
 	"memory": func(x []float64) float64 { return relief.MemoryHealth(x[0] / 100) },
-	"near":   func(x []float64) float64 { return near(time.Duration(x[0] * float64(time.Millisecond))) },
+	"near":   func(x []float64) float64 { return rttScore(time.Duration(x[0] * float64(time.Millisecond))) },
 }
 
 // slopeAt returns the score of a node with that share of the mean load, in per cent, beside one that
 // has the mean.
 func slopeAt(percent float64) float64 {
-	l := resourceTable{resources: []resource{{mean: 100, scale: 1 / (100 * band)}}}
-	return scoreOf(l.slope(&node{gauges: []gauge{{use: int64(percent), perUnit: 1}}}, 0, 0))
+	l := resourceTable{resources: []resource{{meanUtilization: 100, toBands: 1 / (100 * deviationBand)}}}
+	return scoreForPriceExcess(l.penaltySlope(&node{gauges: []resourceGauge{{use: int64(percent), invCapacity: 1}}}, 0, 0))
 }
 
 // Each case in testdata/curves describes an axis and plots it over some points.
@@ -65,20 +65,22 @@ func TestAxesFallWithTrouble(t *testing.T) {
 		}
 		x, y := number.Draw(t, "x"), number.Draw(t, "y")
 		worse("slope", slopeAt, 100*x, 100*y)
-		worse("score", scoreOf, x, y)
+		worse("score", scoreForPriceExcess, x, y)
 		worse("busy", relief.QueueHealth, x, y)
 		worse("memory", relief.MemoryHealth, x, y)
-		worse("near", func(x float64) float64 { return near(time.Duration(min(x, 1e18))) }, x*1e6, y*1e6)
+		worse("near", func(x float64) float64 { return rttScore(time.Duration(min(x, 1e18))) }, x*1e6, y*1e6)
 	})
 }
 
-// The price of a copy must be the change of the potential, however the copy is cut into pieces.
+// The price of a copy must be the change of the penalty, however the copy is cut into pieces.
 // Otherwise moves could go round in circles.
 func TestPriceIsAPotential(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		l, use := resourceTable{resources: []resource{{mean: 1000, scale: 1 / (1000 * band)}}}, rapid.Int64Range(0, 1500)
+		l, use := resourceTable{resources: []resource{{meanUtilization: 1000, toBands: 1 / (1000 * deviationBand)}}},
+			rapid.Int64Range(0, 1500)
 		rise := func(from, to int64) float64 {
-			return float64(to-from) * l.slope(&node{gauges: []gauge{{use: from, perUnit: 1}}}, 0, float64(to-from))
+			return float64(to-from) * l.penaltySlope(&node{gauges: []resourceGauge{{use: from, invCapacity: 1}}}, 0,
+				float64(to-from))
 		}
 		a, b, c := use.Draw(t, "a"), use.Draw(t, "b"), use.Draw(t, "c")
 		if round := rise(a, b) + rise(b, c) + rise(c, a); math.Abs(round) > 1e-6 {

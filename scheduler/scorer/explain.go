@@ -12,36 +12,36 @@ import (
 	"github.com/holdfast-cluster/holdfast/scheduler"
 )
 
-// component is a score component with the priority (rank) of its goal. Among the components of one rank, the one
-// with the highest cost is named as the reason for a low score.
+// component is a score component with the priority of its goal. Among the components of one goal, the one with the
+// highest cost is reported as the reason for a low score.
 type component struct {
 	scheduler.Axis
-	rank int
-	cost float64
+	goalPriority int
+	cost         float64
 }
 
-// fromUser reports whether the component is a score that a user has supplied.
-func (p *component) fromUser() bool { return p.Name == "pushed" || p.Name == scheduler.CustomAxis }
+// isFromUser reports whether the component is a score that a user has supplied.
+func (p *component) isFromUser() bool { return p.Name == "pushed" || p.Name == scheduler.CustomAxis }
 
 // Axes returns the components of a node's score for a chain, in the order of their goals, and the name of the
 // component that lowers the score.
 func (b *passScores) Axes(chain placement.ChainID, node placement.NodeID) (axes []scheduler.Axis, limiting string) {
-	i := b.index(node)
-	if i == none || !b.setChain(chain) {
+	i := b.nodeIndex(node)
+	if i == noIndex || !b.selectChain(chain) {
 		return nil, ""
 	}
-	s := b.copyFor(i)
+	s := b.copyToScoreOn(i)
 	o, score := s.rateNode(i), s.scoreOn(i)
 	if why := s.whyExcluded(i); why != "" {
 		axes, limiting = []scheduler.Axis{{Name: "gate", Input: why}}, "gate"
-	} else if best := s.baseline(); millionths(score) < placement.ScoreOne {
+	} else if best := s.bestCandidate(); toScore(score) < placement.ScoreOne {
 		limiting = s.decidingComponent(&o, best)
 	}
 	for _, p := range s.components(&o) {
-		if p.rank == rankZone && s.victim != i && s.victim != none && len(b.current.stay) > 1 {
+		if p.goalPriority == rankZone && s.victim != i && s.victim != noIndex && len(b.currentChain.stayingNodes) > 1 {
 			p.Input += ", once that on " + string(s.from) + " has left"
 		}
-		if p.Name == limiting && !p.fromUser() {
+		if p.Name == limiting && !p.isFromUser() {
 			p.Value = min(p.Value, score)
 		}
 		axes = append(axes, p.Axis)
@@ -49,16 +49,17 @@ func (b *passScores) Axes(chain placement.ChainID, node placement.NodeID) (axes 
 	return axes, limiting
 }
 
-// Contrast compares node with other or, if that is "", with the best other node.
+// Contrast returns the score component that decides between two nodes. If the second node is "", the best other
+// node is used.
 func (b *passScores) Contrast(chain placement.ChainID, from, node, other placement.NodeID) scheduler.DecidingGoal {
-	s, i, j := b.copyOf(chain, from), b.index(node), b.index(other)
-	if j == none {
-		j = s.search(func(o *candidate) bool { return o.node != i }).node
+	s, i, j := b.copyOf(chain, from), b.nodeIndex(node), b.nodeIndex(other)
+	if j == noIndex {
+		j = s.findBestCandidate(func(o *candidate) bool { return o.node != i }).node
 	}
 	g := scheduler.DecidingGoal{
 		Axis: "gate", Node: node, Found: cmp.Or(s.whyExcluded(i), "no other node may take the copy"),
 	}
-	if j == none {
+	if j == noIndex {
 		return g
 	}
 	x, y := s.rateNode(i), s.rateNode(j)
@@ -88,10 +89,10 @@ func (p *component) valueText() string {
 
 // whyUnfit says why the candidate's fitness is below the floor, or returns "" if it is not.
 func (s *scoredCopy) whyUnfit(o *candidate) string {
-	if millionths(o.fitness) >= s.current.floor {
+	if toScore(o.fitness) >= s.currentChain.floor {
 		return ""
 	}
-	parts := s.fitnessParts(o, &s.nodes[o.node])
+	parts := s.fitnessComponents(o, &s.nodes[o.node])
 	worst := slices.MinFunc(parts, func(x, y component) int { return cmp.Compare(x.Value, y.Value) })
 	return fmt.Sprintf("its fitness is %.3g (%s)", o.fitness, worst.Name)
 }
@@ -99,18 +100,18 @@ func (s *scoredCopy) whyUnfit(o *candidate) string {
 // decidingComponent returns the name of the score component that makes a candidate worse than the best one.
 func (s *scoredCopy) decidingComponent(o, best *candidate) string {
 	rank, name, most := o.ranks.firstDifference(&best.ranks), scheduler.LoadAxis, math.Inf(-1)
-	if rank == rankOver {
+	if rank == rankOverCapacity {
 		return "capacity"
 	}
 	// A user's score above the floor adds to the price, but it is never the reason why a copy leaves.
-	leaves := o.node == s.victim && millionths(s.against(o, best)) < s.current.floor
+	leaves := o.node == s.victim && toScore(s.scoreAgainst(o, best)) < s.currentChain.floor
 	theirs := s.components(best)
 	for _, p := range s.components(o) {
 		if k := slices.IndexFunc(theirs, func(x component) bool { return x.Name == p.Name }); k >= 0 {
 			p.cost -= theirs[k].cost
 		}
-		priced := rank == rankLoad && p.rank == rankFitness && p.cost > 0 && (!leaves || !p.fromUser())
-		if (p.rank == rank || priced) && p.cost > most {
+		priced := rank == rankLoad && p.goalPriority == rankFitness && p.cost > 0 && (!leaves || !p.isFromUser())
+		if (p.goalPriority == rank || priced) && p.cost > most {
 			name, most = p.Name, p.cost
 		}
 	}
@@ -119,13 +120,13 @@ func (s *scoredCopy) decidingComponent(o, best *candidate) string {
 
 // whyExcluded returns why the rules exclude node i, or "".
 func (s *scoredCopy) whyExcluded(i int) string {
-	c, n := s.current.Chain, &s.nodes[i]
+	c, n := s.currentChain.Chain, &s.nodes[i]
 	switch {
-	case i == s.victim && !s.needsNode, i != s.victim && s.canTakeCopy(i):
+	case i == s.victim && !s.needsNewNode, i != s.victim && s.canTakeCopy(i):
 		return ""
 	case i == s.victim && n.Draining():
 		return fmt.Sprintf("node %s is %s", n.ID, n.Eligibility)
-	case s.refuses(n):
+	case s.customRefuses(n):
 		return fmt.Sprintf("node %s: %s", n.ID, s.custom.Refuse(c, n.Node))
 	case i == s.victim:
 		why, _ := s.view.EligibleHolder(c, n.ID)
@@ -141,8 +142,9 @@ func (s *scoredCopy) whyExcluded(i int) string {
 // value 1.
 func (s *scoredCopy) components(o *candidate) []component {
 	n := &s.nodes[o.node]
-	return slices.Concat(s.capacityParts(o, n), s.spreadParts(o, n), s.fitnessParts(o, n), s.affinityParts(o),
-		s.resourceParts(o, n))
+	return slices.Concat(s.capacityComponents(o, n), s.spreadComponents(o, n), s.fitnessComponents(o, n),
+		s.affinityComponents(o),
+		s.resourceComponents(o, n))
 }
 
 func newComponent(name string, rank int, value, cost float64, format string, args ...any) component {
@@ -157,23 +159,23 @@ func copiesText(n int, kind string) string {
 	return []string{"no ", "1 "}[n] + kind + "copy"
 }
 
-func (s *scoredCopy) spreadParts(o *candidate, n *node) (list []component) {
+func (s *scoredCopy) spreadComponents(o *candidate, n *node) (list []component) {
 	inZone, inRack := 0, int(o.ranks[rankRack])
-	for _, i := range s.current.stay {
+	for _, i := range s.currentChain.stayingNodes {
 		if i != s.victim && s.nodes[i].zone == n.zone {
 			inZone++
 		}
 	}
-	spec := s.current.spec
+	spec := s.currentChain.spec
 	switch {
-	case s.zones == 0 && spec.Isolate != placement.IsolateZone:
+	case s.zoneCount == 0 && spec.Isolate != placement.IsolateZone:
 	case spec.Spread == placement.SpreadNone && spec.MaxPerZone == 0 && spec.Isolate != placement.IsolateZone:
 	case n.zone == noZone:
 		list = append(list, newComponent("spread", rankZone, 1, 0, "the node has no zone"))
 	default:
 		list = append(list, newComponent("spread", rankZone, 1, 0, "%s in zone %s", copiesText(inZone, "other "), n.Zone))
 	}
-	if n.hasRack && len(s.spread.others) > 0 {
+	if n.hasRack && len(s.spread.otherDomains) > 0 {
 		list = append(list, newComponent("rack", rankRack, 1, 0, "%s in rack %s", copiesText(inRack, "other "), n.Rack))
 	} else if inRack > 0 {
 		list = append(list, newComponent("rack", rankRack, 1, 0, "the node has no rack"))
@@ -181,36 +183,37 @@ func (s *scoredCopy) spreadParts(o *candidate, n *node) (list []component) {
 	return list
 }
 
-func (s *scoredCopy) fitnessParts(o *candidate, n *node) (list []component) {
-	c, held := &s.current, s.current.holds(o.node)
+func (s *scoredCopy) fitnessComponents(o *candidate, n *node) (list []component) {
+	c, held := &s.currentChain, s.currentChain.hasCopyOn(o.node)
 	add := func(name string, value float64, format string, args ...any) {
 		list = append(list, newComponent(name, rankFitness, value, unfitPrice*(1-value), format, args...))
 	}
 	if n.CapacityBytes > 0 {
-		list = append(list, newComponent("free", rankRoom, 1, 0, "disk %.1f%% full, limit %.4g%%",
-			100*s.fillWith(o, resourceBytes), 100*s.view.Config.FullAt()))
+		list = append(list, newComponent("free", rankFullDisk, 1, 0, "disk %.1f%% full, limit %.4g%%",
+			100*s.utilizationWithCopy(o, resourceBytes), 100*s.view.Config.FullAt()))
 	} else if n.roomBytes > 0 {
-		list = append(list, newComponent("free", rankRoom, 1, 0, "%s", s.volumeText(o, n)))
+		list = append(list, newComponent("free", rankFullDisk, 1, 0, "%s", s.volumeText(o, n)))
 	}
 	add("weight", n.weight, "%v of %v", n.Weight, s.maxWeight)
-	if c := n.slow; c != nil {
+	if c := n.slowCondition; c != nil {
 		add("health", min(s.healthOn(o.node), s.slowNodeHealth(n, held)), "%s: %s", c.Kind, c.Why)
 	} else if n.copiesSlowly && !held {
 		add("health", s.healthOn(o.node), "a copy to it has been much slower than to other nodes")
-	} else if readings := n.readings.String(); readings != "" {
+	} else if readings := n.healthReadings.String(); readings != "" {
 		add("health", s.healthOn(o.node), "%s", readings)
 	}
 	if n.unknownComponent != "" && !held {
 		add(n.unknownComponent, unknownFitness, "unknown")
 	}
 	if w := c.preferences; w != nil && w.hasRTTs {
-		if rtt, known := s.distance(w, o.node); known {
-			add("near", near(rtt), "%v to the nearest node with %s", rtt.Round(10*time.Microsecond), strings.Join(c.spec.Near, " or "))
+		if rtt, known := s.rttToAnchor(w, o.node); known {
+			add("near", rttScore(rtt), "%v to the nearest node with %s", rtt.Round(10*time.Microsecond),
+				strings.Join(c.spec.Near, " or "))
 		} else if !held {
 			add("near", unknownFitness, "unknown")
 		}
 	}
-	if x := c.pushedRows.Of(n.Node, held); x.Source != "" {
+	if x := c.pushedScores.Of(n.Node, held); x.Source != "" {
 		add("pushed", x.Score.Float(), "%v", x)
 	}
 	if score, known := s.customScore(n); known && s.custom.Explain != nil {
@@ -221,35 +224,37 @@ func (s *scoredCopy) fitnessParts(o *candidate, n *node) (list []component) {
 	return list
 }
 
-// capacityParts says which capacity the candidate node exceeds, if any.
-func (s *scoredCopy) capacityParts(o *candidate, n *node) []component {
-	for _, r := range s.current.spec.Uses {
+// capacityComponents says which capacity the candidate node exceeds, if any.
+func (s *scoredCopy) capacityComponents(o *candidate, n *node) []component {
+	for _, r := range s.currentChain.spec.Uses {
 		if g := n.gauges[s.resourceIndex(r.Name)]; g.use > g.limit {
-			return []component{newComponent("capacity", rankOver, 1, 0, "%v of %v %s in use", placement.Amount(g.use),
+			return []component{newComponent("capacity", rankOverCapacity, 1, 0, "%v of %v %s in use", placement.Amount(g.use),
 				placement.Amount(g.limit), r.Name)}
 		}
 	}
-	if o.ranks[rankOver] > 0 {
-		return []component{newComponent("capacity", rankOver, 1, 0, "disk %.1f%% full", 100*s.fillWith(o, resourceBytes))}
+	if o.ranks[rankOverCapacity] > 0 {
+		return []component{
+			newComponent("capacity", rankOverCapacity, 1, 0, "disk %.1f%% full", 100*s.utilizationWithCopy(o, resourceBytes)),
+		}
 	}
 	return nil
 }
 
-// fillWith returns the use per capacity of a resource on the candidate node, with the copy.
-func (s *scoredCopy) fillWith(o *candidate, k int) float64 {
+// utilizationWithCopy returns the utilization of resource k that the candidate node would have if it held the copy.
+func (s *scoredCopy) utilizationWithCopy(o *candidate, k int) float64 {
 	g := s.nodes[o.node].gauges[k]
 	if o.node != s.victim {
-		g.use += s.uses[k]
+		g.use += s.resourcesUsed[k]
 	}
-	return g.fill()
+	return g.utilization()
 }
 
-func (s *scoredCopy) affinityParts(o *candidate) (list []component) {
-	c := &s.current
+func (s *scoredCopy) affinityComponents(o *candidate) (list []component) {
+	c := &s.currentChain
 	switch followers := len(s.affinities.followers); {
-	case len(s.affinities.follows) > 0 && o.ranks[rankColocate] == 0:
+	case len(s.affinities.colocations) > 0 && o.ranks[rankColocate] == 0:
 		list = append(list, newComponent("colocate", rankColocate, 1, 0, "with %s", strings.Join(c.spec.Colocate, ", ")))
-	case len(s.affinities.follows) > 0:
+	case len(s.affinities.colocations) > 0:
 		list = append(list, newComponent("colocate", rankColocate, 1, 0, "not with all of %s",
 			strings.Join(c.spec.Colocate, ", ")))
 	case o.ranks[rankColocate] > 0:
@@ -258,43 +263,45 @@ func (s *scoredCopy) affinityParts(o *candidate) (list []component) {
 	case followers > 0 || s.affinities.tooManyFollowers:
 		list = append(list, newComponent("colocate", rankColocate, 1, 0, "with the chains that want to be with it"))
 	}
-	if len(c.apart) > 0 {
-		count, labels := 0, make([]string, len(c.apart))
-		for k := range c.apart {
-			p := &c.apart[k]
-			members, namers := s.countOthers(p, o.node)
+	if len(c.antiAffinities) > 0 {
+		count, labels := 0, make([]string, len(c.antiAffinities))
+		for k := range c.antiAffinities {
+			p := &c.antiAffinities[k]
+			members, namers := s.countPeerCopies(p, o.node)
 			if labels[k] = p.Label.Key + "=" + p.Label.Value; !p.Namer {
 				members = namers
 			}
 			count += members
 		}
-		list = append(list, newComponent("anti-affinity", rankApart, 1, 0, "%s to keep apart from: %s",
+		list = append(list, newComponent("anti-affinity", rankAntiAffinity, 1, 0, "%s to keep apart from: %s",
 			copiesText(count, ""), strings.Join(labels, ", ")))
 	}
 	if wanted := c.spec.Prefer; len(wanted) > 0 {
-		list = append(list, newComponent("prefer", rankLoad, 1, unpreferredPrice*o.unpreferred,
+		list = append(list, newComponent("prefer", rankLoad, 1, unpreferredPrice*o.missedPreferences,
 			"%d of %d preferred expressions are missed", countMissed(s.nodes[o.node].Node, wanted), len(wanted)))
 	}
 	return list
 }
 
-func (s *scoredCopy) resourceParts(o *candidate, n *node) (list []component) {
+func (s *scoredCopy) resourceComponents(o *candidate, n *node) (list []component) {
 	sign := 1.0
 	if o.node == s.victim {
 		sign = -1
 	}
-	for _, x := range s.demand.needs {
-		r, fill := &s.resources[x.index], s.fillWith(o, x.index)
-		name, text := r.name, fmt.Sprintf("%.1f%% in use, mean %.1f%%", 100*fill, 100*r.mean)
+	for _, x := range s.demand.byResource {
+		r, fill := &s.resources[x.resourceIndex], s.utilizationWithCopy(o, x.resourceIndex)
+		name, text := r.name, fmt.Sprintf("%.1f%% in use, mean %.1f%%", 100*fill, 100*r.meanUtilization)
 		switch {
-		case x.index == resourceLoad:
-			text = fmt.Sprintf("load %.4g, mean %.4g", fill/float64(placement.ScoreOne), r.mean/float64(placement.ScoreOne))
-		case x.index == resourceCopies:
-			text = fmt.Sprintf("copies %.4g, mean %.4g", fill, r.mean)
+		case x.resourceIndex == resourceLoad:
+			text = fmt.Sprintf("load %.4g, mean %.4g", fill/float64(placement.ScoreOne),
+				r.meanUtilization/float64(placement.ScoreOne))
+		case x.resourceIndex == resourceCopies:
+			text = fmt.Sprintf("copies %.4g, mean %.4g", fill, r.meanUtilization)
 		case (scheduler.Axis{Name: name}).Goal() != scheduler.GoalLevel:
 			name = "resource " + name
 		}
-		list = append(list, newComponent(name, rankLoad, 1, x.weight*s.slope(n, x.index, sign*x.amount), "%s", text))
+		list = append(list, newComponent(name, rankLoad, 1, x.priceShare*s.penaltySlope(n, x.resourceIndex, sign*x.amount),
+			"%s", text))
 	}
 	return list
 }

@@ -10,7 +10,7 @@ import "github.com/holdfast-cluster/holdfast/placement"
 // counts as slow.
 func (n *node) healthFor(held, suspect bool, floor placement.Score) float64 {
 	switch {
-	case held && (n.awaitsRelief || suspect):
+	case held && (n.awaitsEvictionEffect || suspect):
 		return 1
 	case held:
 		return n.health
@@ -24,12 +24,12 @@ func (n *node) healthFor(held, suspect bool, floor placement.Score) float64 {
 
 func justBelow(floor placement.Score) float64 { return 0.9 * floor.Float() }
 
-// healthOn returns the health of node i for the copy. A node that has recently given up copies takes those of
-// another overloaded node only if no other node can.
+// healthOn returns the health of node i as it counts for this copy. If the copy's node is unhealthy, a target that
+// has itself recently given up copies is put just below the floor, which makes it a last resort.
 func (s *scoredCopy) healthOn(i int) float64 {
-	c, n := &s.current, &s.nodes[i]
-	health := n.healthFor(c.holds(i), c.suspect, c.floor)
-	if n.resting && !c.holds(i) && s.victim != none && s.nodes[s.victim].health < c.floor.Float() {
+	c, n := &s.currentChain, &s.nodes[i]
+	health := n.healthFor(c.hasCopyOn(i), c.isOverloadSuspect, c.floor)
+	if n.refillPaused && !c.hasCopyOn(i) && s.victim != noIndex && s.nodes[s.victim].health < c.floor.Float() {
 		return min(health, justBelow(c.floor))
 	}
 	return health

@@ -13,83 +13,90 @@ import (
 // passScores implements [scheduler.Scores] for one pass. Each call first catches up with the reservations that the
 // pass has made since the previous call.
 type passScores struct {
-	view      *placement.View
-	reserved  *scheduler.Reservations
-	telemetry placement.Facts
-	custom    scheduler.Custom
-	pushed    scoring.Pushed
+	view         *placement.View
+	reservations *scheduler.Reservations
+	telemetry    placement.Facts
+	custom       scheduler.Custom
+	pushedScores scoring.Pushed
 
-	nodes       []node // by id
-	indexOf     map[placement.NodeID]int
-	open        []int // indexes of the nodes that may get copies
-	maxWeight   placement.Score
-	hasAdapters bool                // some node has an adapter
-	suspects    []placement.ChainID // chains that may overload whichever node holds them
+	nodes            []node // by id
+	indexOf          map[placement.NodeID]int
+	openNodes        []int // indexes of the nodes that may get copies
+	maxWeight        placement.Score
+	hasAdapters      bool                // some node has an adapter
+	overloadSuspects []placement.ChainID // chains that may overload whichever node holds them
 	domains
 	resourceTable
 
-	version           int // the Reservations.Version that the scores reflect
-	current           chainContext
-	cachedPreferences map[preferenceKey]*preferences
-	rules             map[scheduler.Class]*classRules // a cache, cleared when the reservations change
-	lastRules         *classRules
-	budgetSpent       bool    // the budgets allow no more balance moves
-	scratch           amounts // buffers of the prefilter
-	scratchDemand     demand
+	reservationsVersion int // the Reservations.Version that the scores reflect
+	currentChain        chainContext
+	cachedPreferences   map[preferenceKey]*preferences
+	rulesByClass        map[scheduler.Class]*classRules // a cache, cleared when the reservations change
+	lastRules           *classRules
+	budgetSpent         bool            // the budgets allow no more balance moves
+	scratchAmounts      resourceAmounts // buffers of the prefilter
+	scratchDemand       demand
 }
 
-// none is the index that stands for "no node".
-const none = -1
+// noIndex is the index that stands for "no node".
+const noIndex = -1
 
 // node is what a pass needs to know about a node.
 type node struct {
 	*placement.Node
 	domain
-	open   bool    // it may get copies, not considering room and budgets
-	busy   bool    // its budget allows no more balance moves in
-	gauges []gauge // by resource
-	fullAt int64   // bytes beyond which its disk is full
+	acceptsCopies   bool            // the node may get copies, room and budgets aside
+	moveBudgetSpent bool            // the node's budget allows no more incoming moves
+	gauges          []resourceGauge // by resource
+	fullAtBytes     int64           // the disk counts as full above this many bytes
 
-	roomBytes, freeBytes int64 // the volume's space from telemetry; 0 unless it decides fullAt
+	roomBytes, freeBytes int64 // the volume's space from telemetry; 0 if the node declares a capacity
 
-	weight           float64 // relative to the largest of the open nodes
-	readings         relief.Readings
+	weight           float64 // node weight, divided by maxWeight
+	healthReadings   relief.Readings
 	health           float64              // 0..1; 1 if unknown
-	slow             *placement.Condition // nil = it is not slow
+	slowCondition    *placement.Condition // nil unless the node is slow
 	unknownComponent string               // a score component that other nodes report, but not this one
 
-	pushed scoring.Range // bounds of the node's pushed scores; exact unless they differ by chain
+	pushedRange scoring.Range // bounds of the node's pushed scores; exact unless they differ by chain
 
-	overloaded   bool // the node has placement.ConditionOverloaded
-	awaitsRelief bool // it has given up copies for its health, and waits for the effect
-	resting      bool // it has recently given up copies, so load balancing must not refill it
-	copiesSlowly bool // its last large copy was much too slow
+	overloaded           bool // the node has placement.ConditionOverloaded
+	awaitsEvictionEffect bool // the node has given up copies for its health, and waits for the effect
+	refillPaused         bool // the node has recently given up copies, so load balancing must not refill it
+	copiesSlowly         bool // the node's last large copy was much too slow
 }
 
 func newPassScores(view *placement.View, facts placement.Facts, r *scheduler.Reservations) *passScores {
 	count, zoned := view.Nodes.Len(), 0
 	b := &passScores{
-		view: view, reserved: r, telemetry: facts, pushed: scoring.PushedIn(view, view.Now),
-		nodes: make([]node, 0, count), indexOf: make(map[placement.NodeID]int, count), open: make([]int, 0, count),
+		view: view, reservations: r, telemetry: facts, pushedScores: scoring.PushedIn(view, view.Now),
+		nodes: make([]node, 0, count), indexOf: make(map[placement.NodeID]int, count), openNodes: make([]int, 0, count),
 	}
-	rangeOf := b.pushed.Ranges()
+	rangeOf := b.pushedScores.Ranges()
 	view.Nodes.Ascend("", func(id placement.NodeID, p *placement.Node) bool {
-		n := node{Node: p, open: p.Open(), slow: p.Slowness(), domain: b.domainOf(p.Zone, p.Rack), fullAt: math.MaxInt64}
-		n.readings = relief.Sampled(p, facts)
-		n.pushed = rangeOf(p)
+		n := node{
+			Node:          p,
+			acceptsCopies: p.Open(),
+			slowCondition: p.Slowness(),
+			domain: b.domainOf(p.Zone,
+				p.Rack),
+			fullAtBytes: math.MaxInt64,
+		}
+		n.healthReadings = relief.Sampled(p, facts)
+		n.pushedRange = rangeOf(p)
 		n.overloaded = p.Condition(placement.ConditionOverloaded) != nil
 		n.copiesSlowly = view.Now < p.CrawlsUntil
-		n.resting = view.Now < relief.RestsUntil(view, p)
+		n.refillPaused = view.Now < relief.RestsUntil(view, p)
 		for _, a := range relief.Staying(view, p) {
-			b.suspects = append(b.suspects, a.Chain)
+			b.overloadSuspects = append(b.overloadSuspects, a.Chain)
 		}
 		if p.CapacityBytes > 0 {
-			n.fullAt = int64(view.Config.FullAt() * float64(p.CapacityBytes))
+			n.fullAtBytes = int64(view.Config.FullAt() * float64(p.CapacityBytes))
 		} else {
 			n.readVolume(facts, view.Config.FullAt())
 		}
-		if n.open {
-			b.open = append(b.open, len(b.nodes))
+		if n.acceptsCopies {
+			b.openNodes = append(b.openNodes, len(b.nodes))
 			b.maxWeight = max(b.maxWeight, p.Weight)
 			zoned += min(n.zone, 1)
 		}
@@ -98,33 +105,33 @@ func newPassScores(view *placement.View, facts placement.Facts, r *scheduler.Res
 		b.nodes = append(b.nodes, n)
 		return true
 	})
-	b.mostHaveZone = 2*zoned > len(b.open)
+	b.mostHaveZone = 2*zoned > len(b.openNodes)
 	b.rateNodes()
 	b.findResources()
 	b.resetDerived()
 	return b
 }
 
-// index returns the index of a node, or none.
-func (b *passScores) index(id placement.NodeID) int {
+// nodeIndex returns the index of a node, or noIndex.
+func (b *passScores) nodeIndex(id placement.NodeID) int {
 	if i, known := b.indexOf[id]; known {
 		return i
 	}
-	return none
+	return noIndex
 }
 
 // rateNodes computes weights and health relative to those of the other nodes.
 func (b *passScores) rateNodes() {
 	healthiest := relief.NoReadings()
-	for _, i := range b.open {
-		healthiest = healthiest.Least(b.nodes[i].readings)
+	for _, i := range b.openNodes {
+		healthiest = healthiest.Least(b.nodes[i].healthReadings)
 	}
 	_, anyHealth := healthiest.Health()
-	anySize := slices.ContainsFunc(b.open, func(i int) bool { return b.nodes[i].CapacityBytes > 0 })
+	anySize := slices.ContainsFunc(b.openNodes, func(i int) bool { return b.nodes[i].CapacityBytes > 0 })
 	for i := range b.nodes {
 		n, known := &b.nodes[i], false
 		n.weight = min(float64(n.Weight)/float64(max(b.maxWeight, 1)), 1)
-		n.health, known = n.readings.Less(healthiest).Health()
+		n.health, known = n.healthReadings.Less(healthiest).Health()
 		if anyHealth && !known {
 			n.unknownComponent = "health"
 		} else if anySize && n.CapacityBytes <= 0 {
@@ -133,14 +140,14 @@ func (b *passScores) rateNodes() {
 	}
 }
 
-// refresh updates the scorer with the reservations made since the last call.
-func (b *passScores) refresh() {
-	if b.version == b.reserved.Version() {
+// syncReservations updates the scorer with the reservations made since the last call.
+func (b *passScores) syncReservations() {
+	if b.reservationsVersion == b.reservations.Version() {
 		return
 	}
-	for _, id := range b.reserved.Touched(b.version) {
+	for _, id := range b.reservations.Touched(b.reservationsVersion) {
 		if i, known := b.indexOf[id]; known {
-			b.measure(&b.nodes[i])
+			b.updateNodeUse(&b.nodes[i])
 		}
 	}
 	b.resetDerived()
@@ -149,6 +156,7 @@ func (b *passScores) refresh() {
 // resetDerived recomputes the cluster's means, and clears the caches that depend on the reservations.
 func (b *passScores) resetDerived() {
 	b.updateMeans()
-	b.version, b.current.Chain, b.rules, b.lastRules = b.reserved.Version(), nil, map[scheduler.Class]*classRules{}, nil
+	b.reservationsVersion, b.currentChain.Chain, b.rulesByClass, b.lastRules = b.reservations.Version(), nil,
+		map[scheduler.Class]*classRules{}, nil
 	b.budgetSpent = !b.view.Budget(placement.CauseBalance, "*", "*").OK() // no node has that id
 }

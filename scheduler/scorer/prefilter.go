@@ -16,64 +16,68 @@ import (
 // It ignores what only excludes targets: holders, bans, backoffs and isolation. It uses a node's lowest pushed
 // score for the copies on that node, and the highest for copies that would move there.
 //
-// A difference of prices is a weighted mean of differences of slopes, and slopes rise with use. So
-// it is enough to try the targets that no other one beats in every resource.
+// A copy's price on a node rises with the node's use of each resource (see price.go). So the prefilter can skip any
+// target that another target beats in every resource.
 
 // classRules holds what the copies of one [scheduler.Class] require of their nodes.
 type classRules struct {
-	class       scheduler.Class
-	preferences *preferences
-	spread      spread
-	floor, gap  placement.Score
-	trigger     float64 // the excess price at which a copy is below the floor
-	filters     []*filter
+	class         scheduler.Class
+	preferences   *preferences
+	spread        spread
+	floor, gap    placement.Score
+	excessAtFloor float64 // a copy is below the floor if its price exceeds the best by more than this
+	filters       []*targetFilter
 }
 
-// filter holds the possible targets for the copies of a class. Source nodes with the same ranks share a filter.
-type filter struct {
+// targetFilter holds the possible targets for the copies of a class. Source nodes with the same ranks share a filter.
+type targetFilter struct {
 	*classRules
-	ranks ranks // the source node's ranks, without colocation and anti-affinity
-	bar   fitnessBar
-	// pushed is at most the pushed score of the copy's node; see [relief.Warm].
-	pushed placement.Score
+	sourceRanks       ranks // the source node's ranks, without colocation and anti-affinity
+	fitnessThresholds fitnessThresholds
+	// sourcePushedMin is a lower bound of the source node's pushed score; see [relief.Warm].
+	sourcePushedMin placement.Score
 
-	targets       []target           // nodes with budget, whose rank is at least as good
-	zone          int                // the zone of all targets, or none if they differ
-	worseCrowding scheduler.Crowding // where nodes may have more anti-affinity conflicts than a target
-	ideal         target             // an imaginary node with the best value of any target in each respect
-	frontier      []target           // caches the result of paretoFrontier; nil = not computed
+	targets       []target           // nodes with budget that rank no worse than the source
+	targetZone    int                // the zone of all targets, or noIndex if they differ
+	worseCrowding scheduler.Crowding // where nodes may have more conflicts than a target
+	idealTarget   target             // an imaginary node with the best values of all targets
+	frontierCache []target           // caches the result of paretoFrontier; nil = not computed
 
-	improvedGoal int     // the highest-priority goal on which a target is better, or rankLoad
-	spreads      bool    // on some target, a copy would share no more zones or racks
-	room         amounts // the most room on any target that is better on such a goal
+	improvedGoal int             // the highest-priority goal on which a target is better, or rankLoad
+	keepsSpread  bool            // some target spreads the chain over zones and racks at least as well
+	largestRoom  resourceAmounts // the most room on any target that improves a higher-priority goal
 }
 
 // target is a possible target node, with its price surcharge for low fitness and missed preferences.
 type target struct {
 	*node
-	surcharge, unpreferred float64
+	surcharge, missedPreferences float64
 }
 
 // roundingMargin covers the rounding of scores and prices.
 const roundingMargin = 1e-5
 
-// filterFor returns the filter for the copies of a class on node v, and that node as a target.
-func (b *passScores) filterFor(class *scheduler.Class, v int) (*filter, target) {
-	return b.filterAt(class, v, b.nodes[v].pushed.Held)
+// filterFor returns the filter for the copies of a class on node v. It also returns node v in the form of a target,
+// for comparing prices.
+func (b *passScores) filterFor(class *scheduler.Class, v int) (*targetFilter, target) {
+	return b.filterForScore(class, v, b.nodes[v].pushedRange.Held)
 }
 
-// filterAt is filterFor for the copies whose pushed score on node v is at least pushed.
-func (b *passScores) filterAt(class *scheduler.Class, v int, pushed placement.Score) (*filter, target) {
+// filterForScore is like filterFor, but takes the lower bound of the copies' pushed scores as an argument.
+func (b *passScores) filterForScore(class *scheduler.Class, v int, pushed placement.Score) (*targetFilter, target) {
 	n := &b.nodes[v]
 	c := b.rulesOf(class)
-	fitness, missed := b.fitness(c.preferences, v, true, n.fitnessCap(true, pushed, c.floor)), c.preferences.missed(v)
-	r, standard := c.spread.ranksOn(n), fitnessBar{c.floor, c.gap, min(millionths(fitness), c.floor)}
-	r[rankOver], r[rankRoom], r[rankFitness] = n.overCapacityRank(nil), n.fullDiskRank(0), standard.rank(fitness)
-	good := placement.Score(0) // nodes with a good score share a filter, and so do all others
+	fitness, missed := b.fitness(c.preferences, v, true, n.fitnessCap(true, pushed, c.floor)), c.preferences.missedShare(v)
+	r, standard := c.spread.ranksOn(n), fitnessThresholds{c.floor, c.gap, min(toScore(fitness), c.floor)}
+	r[rankOverCapacity], r[rankFullDisk], r[rankFitness] = n.overCapacityRank(nil), n.fullDiskRank(0),
+		standard.rank(fitness)
+	good := placement.Score(0) // round down to one of two values, so that more nodes share a filter
 	if relief.Paced(b.view) && pushed >= c.floor+c.gap {
 		good = c.floor + c.gap
 	}
-	k := slices.IndexFunc(c.filters, func(f *filter) bool { return f.ranks == r && f.bar == standard && f.pushed == good })
+	k := slices.IndexFunc(c.filters, func(f *targetFilter) bool {
+		return f.sourceRanks == r && f.fitnessThresholds == standard && f.sourcePushedMin == good
+	})
 	if k < 0 {
 		k, c.filters = len(c.filters), append(c.filters, b.newFilter(c, r, standard, good))
 	}
@@ -86,12 +90,12 @@ func (n *node) fitnessCap(held bool, pushed, floor placement.Score) float64 {
 	return min(n.healthFor(held, false, floor), pushed.Float())
 }
 
-// rulesOf returns the rules of a class.
+// rulesOf returns what the copies of a class require of their nodes, and caches the result.
 func (b *passScores) rulesOf(class *scheduler.Class) *classRules {
 	if c := b.lastRules; c != nil && c.class == *class {
 		return c
 	}
-	if b.lastRules = b.rules[*class]; b.lastRules != nil {
+	if b.lastRules = b.rulesByClass[*class]; b.lastRules != nil {
 		return b.lastRules
 	}
 	spec := placement.Spec{Desired: class.Desired, Spread: class.Spread, MaxPerZone: class.MaxPerZone, Isolate: class.Isolate}
@@ -105,16 +109,16 @@ func (b *passScores) rulesOf(class *scheduler.Class) *classRules {
 		spec.Gap = &class.Gap
 	}
 	c := &classRules{class: *class, floor: b.view.Config.FloorFor(&spec), gap: b.view.Config.GapFor(&spec)}
-	c.trigger, c.preferences = excessAt(c.floor.Float())-roundingMargin,
+	c.excessAtFloor, c.preferences = priceExcessAt(c.floor.Float())-roundingMargin,
 		b.preferencesOf(preferenceKey{class.Require, class.Prefer, class.Near, class.Adapter})
-	if c.spread.set(&b.domains, &spec, b.otherDomains(class)); class.Racks == "" {
-		c.spread.others = nil // the other copies' racks are unknown, but this copy shares none of them
+	if c.spread.compute(&b.domains, &spec, b.otherDomains(class)); class.Racks == "" {
+		c.spread.otherDomains = nil // the other copies' racks are unknown, but this copy shares none of them
 	}
-	b.rules[*class], b.lastRules = c, c
+	b.rulesByClass[*class], b.lastRules = c, c
 	return c
 }
 
-// otherDomains returns where the other copies of a class are.
+// otherDomains returns the zones and racks of the chain's other copies, as recorded in the class.
 func (b *passScores) otherDomains(class *scheduler.Class) (list []domain) {
 	text := class.Racks
 	if text == "" {
@@ -128,51 +132,55 @@ func (b *passScores) otherDomains(class *scheduler.Class) (list []domain) {
 }
 
 // newFilter finds the nodes whose ranks are at least as good as limit.
-func (b *passScores) newFilter(c *classRules, limit ranks, standard fitnessBar, pushed placement.Score) *filter {
-	f := &filter{
-		classRules: c, ranks: limit, bar: standard, zone: none, improvedGoal: rankLoad,
-		targets: make([]target, 0, len(b.open)/max(b.zones, 1)),
+func (b *passScores) newFilter(
+	c *classRules, limit ranks, standard fitnessThresholds, pushed placement.Score,
+) *targetFilter {
+	f := &targetFilter{
+		classRules: c, sourceRanks: limit, fitnessThresholds: standard, targetZone: noIndex, improvedGoal: rankLoad,
+		targets: make([]target, 0, len(b.openNodes)/max(b.zoneCount, 1)),
 	}
-	f.pushed = pushed
-	f.ideal = target{
-		&node{gauges: slices.Repeat([]gauge{{perUnit: math.Inf(1), use: 1}}, len(b.resources))}, math.Inf(1), 1,
+	f.sourcePushedMin = pushed
+	f.idealTarget = target{
+		&node{gauges: slices.Repeat([]resourceGauge{{invCapacity: math.Inf(1), use: 1}}, len(b.resources))}, math.Inf(1), 1,
 	}
-	f.room = slices.Repeat(amounts{-1}, len(b.resources))
-	for _, i := range b.open {
+	f.largestRoom = slices.Repeat(resourceAmounts{-1}, len(b.resources))
+	for _, i := range b.openNodes {
 		n := &b.nodes[i]
-		if limit[rankOver] == 0 && f.spread.inZone[n.zone] > limit[rankZone] || n.busy || c.floor == 0 || !f.preferences.suits(i) {
+		if limit[rankOverCapacity] == 0 && f.spread.excessInZone[n.zone] > limit[rankZone] || n.moveBudgetSpent ||
+			c.floor == 0 || !f.preferences.suits(i) {
 			continue
 		}
-		r, fitness := f.spread.ranksOn(n), b.fitness(f.preferences, i, false, n.fitnessCap(false, n.pushed.New, c.floor))
-		if r[rankRoom], r[rankFitness] = n.fullDiskRank(0), f.bar.rank(fitness); r.compare(&limit) > 0 {
+		r, fitness := f.spread.ranksOn(n), b.fitness(f.preferences, i, false, n.fitnessCap(false, n.pushedRange.New, c.floor))
+		if r[rankFullDisk], r[rankFitness] = n.fullDiskRank(0), f.fitnessThresholds.rank(fitness); r.compare(&limit) > 0 {
 			continue
 		}
-		warm := !c.class.Colocate && !c.class.Apart && !n.pushed.Omitted &&
-			relief.Warm(b.view, n.pushed.New, pushed, c.floor, c.gap)
-		if (n.resting || warm) && r == limit {
+		warm := !c.class.Colocate && !c.class.Apart && !n.pushedRange.Omitted &&
+			relief.Warm(b.view, n.pushedRange.New, pushed, c.floor, c.gap)
+		if (n.refillPaused || warm) && r == limit {
 			continue
 		}
-		t := target{n, surcharge(fitness, f.preferences.missed(i)), f.preferences.missed(i)}
+		t := target{n, surcharge(fitness, f.preferences.missedShare(i)), f.preferences.missedShare(i)}
 		if f.targets = append(f.targets, t); len(f.targets) == 1 {
-			f.zone = n.zone
-		} else if f.zone != n.zone {
-			f.zone = none
+			f.targetZone = n.zone
+		} else if f.targetZone != n.zone {
+			f.targetZone = noIndex
 		}
-		f.ideal.surcharge, f.ideal.unpreferred = min(f.ideal.surcharge, t.surcharge), min(f.ideal.unpreferred, t.unpreferred)
-		_, worse := b.reserved.Crowding(n.ID)
+		f.idealTarget.surcharge, f.idealTarget.missedPreferences = min(f.idealTarget.surcharge, t.surcharge),
+			min(f.idealTarget.missedPreferences, t.missedPreferences)
+		_, worse := b.reservations.Crowding(n.ID)
 		f.worseCrowding = max(f.worseCrowding, worse)
 		k := r.firstDifference(&limit)
-		f.improvedGoal, f.spreads = min(f.improvedGoal, k),
-			f.spreads || slices.Compare(r[rankZone:rankRoom], limit[rankZone:rankRoom]) <= 0
+		f.improvedGoal, f.keepsSpread = min(f.improvedGoal, k),
+			f.keepsSpread || slices.Compare(r[rankZone:rankFullDisk], limit[rankZone:rankFullDisk]) <= 0
 		for x, g := range n.gauges {
-			if best := &f.ideal.gauges[x]; g.perUnit > 0 && g.fill() < best.fill() {
+			if best := &f.idealTarget.gauges[x]; g.invCapacity > 0 && g.utilization() < best.utilization() {
 				*best = g
 			}
-			if x == resourceBytes && k == rankRoom && limit[rankFitness] == 0 {
-				g.limit = n.fullAt
+			if x == resourceBytes && k == rankFullDisk && limit[rankFitness] == 0 {
+				g.limit = n.fullAtBytes
 			}
 			if k != rankLoad {
-				f.room[x] = max(f.room[x], g.limit-g.use)
+				f.largestRoom[x] = max(f.largestRoom[x], g.limit-g.use)
 			}
 		}
 	}
@@ -180,28 +188,30 @@ func (b *passScores) newFilter(c *classRules, limit ranks, standard fitnessBar, 
 }
 
 // paretoFrontier returns the targets that no other target beats in every respect.
-func (f *filter) paretoFrontier(l *resourceTable) []target {
+func (f *targetFilter) paretoFrontier(l *resourceTable) []target {
 	beats := func(x, y *target) bool {
-		return x.surcharge <= y.surcharge && x.unpreferred <= y.unpreferred && !slices.ContainsFunc(l.balanced, func(k int) bool {
-			g, h := &x.gauges[k], &y.gauges[k]
-			return h.perUnit > 0 && (g.perUnit == 0 || g.perUnit > h.perUnit || g.fill() > h.fill())
-		})
+		return x.surcharge <= y.surcharge && x.missedPreferences <= y.missedPreferences &&
+			!slices.ContainsFunc(l.balancedIndexes, func(k int) bool {
+				g, h := &x.gauges[k], &y.gauges[k]
+				return h.invCapacity > 0 && (g.invCapacity == 0 || g.invCapacity > h.invCapacity ||
+					g.utilization() > h.utilization())
+			})
 	}
-	if f.frontier == nil {
+	if f.frontierCache == nil {
 		for _, t := range f.targets {
-			if !slices.ContainsFunc(f.frontier, func(o target) bool { return beats(&o, &t) }) {
-				f.frontier = append(slices.DeleteFunc(f.frontier, func(o target) bool { return beats(&t, &o) }), t)
+			if !slices.ContainsFunc(f.frontierCache, func(o target) bool { return beats(&o, &t) }) {
+				f.frontierCache = append(slices.DeleteFunc(f.frontierCache, func(o target) bool { return beats(&t, &o) }), t)
 			}
 		}
 	}
-	return f.frontier
+	return f.frontierCache
 }
 
 // Movable implements [scheduler.Scores] by means of a prefilter.
 func (b *passScores) Movable(class *scheduler.Class, id placement.NodeID) bool {
-	b.refresh()
-	v := b.index(id)
-	if v == none || b.nodes[v].Draining() || b.nodes[v].State != placement.NodeAlive || b.budgetSpent {
+	b.syncReservations()
+	v := b.nodeIndex(id)
+	if v == noIndex || b.nodes[v].Draining() || b.nodes[v].State != placement.NodeAlive || b.budgetSpent {
 		return false
 	}
 	if b.custom.Score != nil {
@@ -214,34 +224,36 @@ func (b *passScores) Movable(class *scheduler.Class, id placement.NodeID) bool {
 	if f.improvedGoal != rankLoad || class.Colocate || class.Apart && b.mayReduceConflicts(f, here.node) {
 		return true
 	}
-	excess, lead := 0.0, 0.0 // a copy may take nothing that is balanced
-	for _, k := range b.balanced {
-		if f.ideal.gauges[k].perUnit < math.Inf(1) {
-			excess = max(excess, b.slope(here.node, k, 0)-b.slope(f.ideal.node, k, 0))
-			lead = max(lead, b.lead(here.node, f.ideal.node, k, 0))
+	excess, lead := 0.0, 0.0 // start at 0, because a copy may use none of the balanced resources
+	for _, k := range b.balancedIndexes {
+		if f.idealTarget.gauges[k].invCapacity < math.Inf(1) {
+			excess = max(excess, b.penaltySlope(here.node, k, 0)-b.penaltySlope(f.idealTarget.node, k, 0))
+			lead = max(lead, b.useMargin(here.node, f.idealTarget.node, k, 0))
 		}
 	}
-	return excess+here.surcharge-f.ideal.surcharge > f.trigger && (lead > f.trigger || here.unpreferred > f.ideal.unpreferred)
+	return excess+here.surcharge-f.idealTarget.surcharge > f.excessAtFloor &&
+		(lead > f.excessAtFloor || here.missedPreferences > f.idealTarget.missedPreferences)
 }
 
 // mayReduceConflicts reports whether a target may have fewer anti-affinity conflicts than the given node.
-func (b *passScores) mayReduceConflicts(f *filter, n *node) bool {
-	better, _ := b.reserved.Crowding(n.ID)
+func (b *passScores) mayReduceConflicts(f *targetFilter, n *node) bool {
+	better, _ := b.reservations.Crowding(n.ID)
 	return min(better, f.worseCrowding) >= f.crowdingNeeded(n)
 }
 
 // crowdingNeeded returns the lowest [scheduler.Crowding] at which one of the filter's targets might be better than
 // the given node.
-func (f *filter) crowdingNeeded(n *node) scheduler.Crowding {
-	if f.zone == n.zone {
+func (f *targetFilter) crowdingNeeded(n *node) scheduler.Crowding {
+	if f.targetZone == n.zone {
 		return scheduler.CrowdedInZone
 	}
 	return scheduler.CrowdedAcrossZones
 }
 
-// Urgency returns the highest use of a resource on the node, and more if a higher goal may improve.
+// Urgency returns the node's highest use of any resource. It adds a multiple of [scheduler.Urgent] if a move may
+// improve a higher-priority goal than even load.
 func (b *passScores) Urgency(class *scheduler.Class, id placement.NodeID) float64 {
-	b.refresh()
+	b.syncReservations()
 	f, here := b.filterFor(class, b.indexOf[id])
 	peak, _ := b.peakUse(here.node)
 	return max(peak, 0) + scheduler.Urgent*float64(rankLoad-f.improvedGoal)
@@ -252,77 +264,80 @@ func (b *passScores) Urgency(class *scheduler.Class, id placement.NodeID) float6
 func (b *passScores) Gain(
 	class *scheduler.Class, id placement.NodeID, c *placement.Chain, equal bool,
 ) (gain float64, ok bool) {
-	b.refresh()
+	b.syncReservations()
 	f, here := b.filterFor(class, b.indexOf[id])
 	slack := scheduler.Similarity
 	if equal {
 		slack = 1
 	}
 	gain, ok = b.estimateGain(f, here, c, slack)
-	return gain, ok || b.custom.Score != nil || b.reserved.Colocates(id) ||
+	return gain, ok || b.custom.Score != nil || b.reservations.Colocates(id) ||
 		class.Apart && b.mayReduceConflicts(f, here.node)
 }
 
 // MayLeave reports whether the copy of c on a node might move.
 func (b *passScores) MayLeave(class *scheduler.Class, id placement.NodeID, c *placement.Chain) bool {
-	b.refresh()
+	b.syncReservations()
 	v := b.indexOf[id]
-	pushed := b.nodes[v].pushed.Held
-	if b.pushed.Specific() {
-		pushed = b.pushed.For(c).Of(b.nodes[v].Node, true).Score
+	pushed := b.nodes[v].pushedRange.Held
+	if b.pushedScores.Specific() {
+		pushed = b.pushedScores.For(c).Of(b.nodes[v].Node, true).Score
 	}
-	f, here := b.filterAt(class, v, pushed)
+	f, here := b.filterForScore(class, v, pushed)
 	if _, ok := b.estimateGain(f, here, c, 1); ok || b.custom.Score != nil {
 		return true
 	}
-	b.setCurrent(c)
+	b.setCurrentChain(c)
 	if class.Apart && b.mayReduceConflicts(f, here.node) &&
-		slices.ContainsFunc(b.current.apart, func(p scheduler.Peers) bool {
+		slices.ContainsFunc(b.currentChain.antiAffinities, func(p scheduler.Peers) bool {
 			return p.Crowding(id) >= f.crowdingNeeded(here.node)
 		}) {
 		return true
 	}
-	if len(b.current.together) == 0 {
+	if len(b.currentChain.colocations) == 0 {
 		return false
 	}
 	s := b.copyOn(v)
-	return s.here.ranks[rankColocate] > 0 ||
-		len(s.affinities.followers) > 0 && (s.here.ranks[rankApart] > 0 || b.mayMoveForLoad(f, here, &s.demand, 1))
+	return s.ownRating.ranks[rankColocate] > 0 ||
+		len(s.affinities.followers) > 0 &&
+			(s.ownRating.ranks[rankAntiAffinity] > 0 || b.mayMoveForLoad(f, here, &s.demand, 1))
 }
 
 // By price alone, the best copy to move is one that halves the difference between two nodes, but then both nodes
 // need another move. It takes fewer moves to pick the smallest copy that brings one node close to the mean, so such
 // a copy gets a bonus. There is no bonus on a node with few copies, where no other copies could finish the job.
 const (
-	evennessBonus = 1e4
-	fewCopies     = 20
+	evennessBonus        = 1e4
+	bonusCopiesThreshold = 20
 )
 
 // evennessGain returns how much closer to the mean two nodes get if the amounts move between them, as a fraction of
 // a node. Progress very near the mean counts only a tenth.
-func (l *resourceTable) evennessGain(from, to *node, a amounts) (gain float64) {
-	closer := func(r *resource, g *gauge, change int64) float64 {
+func (l *resourceTable) evennessGain(from, to *node, a resourceAmounts) (gain float64) {
+	closer := func(r *resource, g *resourceGauge, change int64) float64 {
 		away := func(deviation float64) float64 { return max(math.Abs(deviation)-0.35, 0) + math.Abs(deviation)/10 }
 		was := r.deviation(g)
-		return (away(was) - away(was+float64(change)*g.perUnit*r.scale)) * r.share / (g.perUnit * r.scale)
+		return (away(was) - away(was+float64(change)*g.invCapacity*r.toBands)) * r.toNodeShare / (g.invCapacity * r.toBands)
 	}
-	for _, k := range l.balanced {
-		if from.gauges[k].perUnit > 0 && to.gauges[k].perUnit > 0 {
+	for _, k := range l.balancedIndexes {
+		if from.gauges[k].invCapacity > 0 && to.gauges[k].invCapacity > 0 {
 			gain += closer(&l.resources[k], &from.gauges[k], -a[k]) + closer(&l.resources[k], &to.gauges[k], a[k])
 		}
 	}
-	return math.Round(gain*1e9) / 1e9 // so that it is 0 if both stay on the same side
+	return math.Round(gain*1e9) / 1e9 // remove rounding errors, so that changes that cancel out give exactly 0
 }
 
 // estimateGain is Gain without colocation and anti-affinity. It covers all copies whose resources differ from the
 // chain's by at most the factor slack.
-func (b *passScores) estimateGain(f *filter, here target, c *placement.Chain, slack float64) (gain float64, ok bool) {
-	a, d := b.amountsOf(b.scratch, c, b.view.WeightOn(c, here.ID), c.StoredBytes()), &b.scratchDemand
-	b.scratch = a
-	d.set(&b.resourceTable, a, true)
+func (b *passScores) estimateGain(
+	f *targetFilter, here target, c *placement.Chain, slack float64,
+) (gain float64, ok bool) {
+	a, d := b.amountsOf(b.scratchAmounts, c, b.view.WeightOn(c, here.ID), c.StoredBytes()), &b.scratchDemand
+	b.scratchAmounts = a
+	d.compute(&b.resourceTable, a, true)
 	improves := f.improvedGoal != rankLoad
 	for k := range a {
-		improves = improves && (float64(a[k])/slack <= float64(f.room[k]) || a[k] == 0)
+		improves = improves && (float64(a[k])/slack <= float64(f.largestRoom[k]) || a[k] == 0)
 	}
 	if !improves && !b.mayMoveForLoad(f, here, d, slack) {
 		return 0, false
@@ -334,14 +349,14 @@ func (b *passScores) estimateGain(f *filter, here target, c *placement.Chain, sl
 		}
 	}
 	gain = (b.price(here.node, d, -1) + here.surcharge - price) * d.size
-	if evens := b.evennessGain(here.node, to, a); evens > 0 && here.gauges[resourceCopies].use > fewCopies {
+	if evens := b.evennessGain(here.node, to, a); evens > 0 && here.gauges[resourceCopies].use > bonusCopiesThreshold {
 		gain += (evens - d.size/10) * evennessBonus
 	}
-	if improves && (f.improvedGoal == rankOver || f.improvedGoal == rankRoom) {
+	if improves && (f.improvedGoal == rankOverCapacity || f.improvedGoal == rankFullDisk) {
 		// Prefer copies that keep their spread, and free the most room, so that few moves are needed.
-		gain = float64(boolToInt(f.spreads)) * evennessBonus
+		gain = float64(boolToInt(f.keepsSpread)) * evennessBonus
 		for k, g := range here.gauges {
-			if g.use > g.limit || k == resourceBytes && g.use > here.fullAt {
+			if g.use > g.limit || k == resourceBytes && g.use > here.fullAtBytes {
 				gain += float64(a[k]) / float64(g.use)
 			}
 		}
@@ -354,23 +369,24 @@ func (b *passScores) estimateGain(f *filter, here target, c *placement.Chain, sl
 
 // mayMoveForLoad reports whether uneven load might put a copy below the floor. It covers all copies that differ
 // from the demand by at most the factor slack.
-func (b *passScores) mayMoveForLoad(f *filter, here target, d *demand, slack float64) bool {
+func (b *passScores) mayMoveForLoad(f *targetFilter, here target, d *demand, slack float64) bool {
 	less := slack
-	if d.size/slack < b.copySizeMin { // a copy that is larger in one resource is scaled up less
+	if d.size/slack < b.copySizeMin { // small copies are scaled up to copySizeMin, which adds uncertainty
 		less *= slack
 	}
 	return slices.ContainsFunc(f.paretoFrontier(&b.resourceTable), func(t target) bool {
-		rest := here.surcharge - t.surcharge - f.trigger
-		sum, leads := 0.0, here.unpreferred > t.unpreferred
-		for _, x := range d.needs {
-			if t.gauges[x.index].perUnit == 0 {
+		rest := here.surcharge - t.surcharge - f.excessAtFloor
+		sum, leads := 0.0, here.missedPreferences > t.missedPreferences
+		for _, x := range d.byResource {
+			if t.gauges[x.resourceIndex].invCapacity == 0 {
 				return false
 			}
 			amount := x.amount / less
-			excess := x.weight * (b.slope(here.node, x.index, -amount) - b.slope(t.node, x.index, amount) + rest)
+			excess := x.priceShare * (b.penaltySlope(here.node, x.resourceIndex, -amount) -
+				b.penaltySlope(t.node, x.resourceIndex, amount) + rest)
 			sum += max(excess*slack, excess/slack)
-			leads = leads || b.lead(here.node, t.node, x.index, amount) > f.trigger
+			leads = leads || b.useMargin(here.node, t.node, x.resourceIndex, amount) > f.excessAtFloor
 		}
-		return leads && (sum > 0 || len(d.needs) == 0 && rest > 0)
+		return leads && (sum > 0 || len(d.byResource) == 0 && rest > 0)
 	})
 }

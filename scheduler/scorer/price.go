@@ -9,38 +9,41 @@ import (
 )
 
 // This file prices a copy on a node by how uneven the copy makes the cluster. A node's deviation in a resource is
-// its distance from the cluster's mean, in bands of 10 %. Each deviation d has a penalty, its potential: flat/2 ×
-// d², plus steep/2 × (|d| − hinge)² beyond the hinge. The price of a copy on a node is how much the copy raises the
-// sum of all potentials, relative to its own size. Every move to a lower price lowers that sum, so rebalancing
-// cannot go in circles (docs/internals/rules.md#s22).
+// its distance from the cluster's mean, in bands of 10 %. Each deviation d has the penalty flatCurvature/2 × d².
+// Beyond steepThreshold, steepCurvature/2 × (|d| − steepThreshold)² is added.
+//
+// The price of a copy on a node is how much the copy raises the sum of all penalties, divided by the copy's size.
+// Every move to a lower price lowers that sum, so rebalancing cannot go in circles (docs/internals/rules.md#s22).
 const (
-	band  = 0.1 // the unit of deviations, as a fraction of resource.reference
-	flat  = 0.1 // near the mean a resource hardly counts, so that it does not offset one that is far off
-	steep = 7.9
-	hinge = 0.3
+	deviationBand  = 0.1 // the unit of deviations, as a fraction of resource.refUtilization
+	flatCurvature  = 0.1 // small, so that a resource near its mean cannot offset one that is far off
+	steepCurvature = 7.9
+	steepThreshold = 0.3
 
-	// leadMin is the margin, in bands, by which a copy's node must exceed the target after the target has got the
+	// useMarginMin is the margin, in bands, by which a copy's node must exceed the target after the target has got the
 	// copy. With a smaller margin, uneven load does not put the copy below the default floor. Prices alone would
 	// exaggerate small differences in a zone that is far from the mean.
-	leadMin = 0.4
+	useMarginMin = 0.4
 
-	// While measured loads vary, their averages are uncertain, and the last few per cent are not worth a copy.
-	// A copy then moves for load only off a node that is noiseAbove bands above the mean, or to a node that is
-	// noiseBelow times as far below it. A variation of 100 % adds noiseMore bands, a smaller one less.
-	noiseAbove = 0.55
-	noiseMore  = 0.5
-	noiseBelow = 3
+	// While measured loads vary, their averages are uncertain, so small differences must not move copies. The noise
+	// threshold is noiseBandsAbove, plus noiseBandsPerVariation times the variation (1 = 100 %). A copy moves for load
+	// only if its node is that many bands above the mean, or the target is noiseBelowFactor times as far below the
+	// mean.
+	noiseBandsAbove        = 0.55
+	noiseBandsPerVariation = 0.5
+	noiseBelowFactor       = 3
 
-	// fillMin is the lowest resource.reference for bytes, so that differences between nearly empty disks hardly count.
-	fillMin = 0.5
-	// weightMin is the lowest weight per copy, in millionths, that resource.reference assumes for load when named
-	// resources are balanced too. A chain weight cannot be 0, so a tiny one means that only the named resources
-	// matter.
-	weightMin = 1000
+	// referenceFillMin is the lowest resource.refUtilization for bytes, so that differences between nearly empty disks
+	// hardly count.
+	referenceFillMin = 0.5
+	// referenceWeightMin is a lower limit on the mean weight of a copy, in millionths. It applies to
+	// resource.refUtilization when named resources are balanced too. Users cannot set a chain weight of 0, so they set
+	// a tiny weight to say that only the named resources matter.
+	referenceWeightMin = 1000
 
-	// Small copies are priced as if they had twice the average size, but at most lightMax of a node. Otherwise a node
-	// would give up its smallest copies one by one, and each move would change next to nothing.
-	lightMax = 0.04
+	// Small copies are priced as if they had twice the average size, but at most smallCopySizeMax of a node. Otherwise
+	// a node would give up its smallest copies one by one, and each move would change next to nothing.
+	smallCopySizeMax = 0.04
 )
 
 // Indexes of the resources that every cluster has. Named ones follow.
@@ -52,43 +55,45 @@ const (
 
 // resourceTable holds the cluster's resources, with the totals and means from which prices are computed.
 type resourceTable struct {
-	resources   []resource
-	balanced    []int   // indexes of the resources that are balanced
-	copySizeMin float64 // smaller copies are priced as if they had this size
-	loadNoise   float64 // in bands, see noiseAbove; 0 = the loads are steady
+	resources       []resource
+	balancedIndexes []int   // indexes of the resources that are balanced
+	copySizeMin     float64 // smaller copies are priced as if they had this size
+	loadNoise       float64 // the noise threshold in bands, see noiseBandsAbove; 0 = loads are steady
 }
 
 // resource is something that copies use on nodes, such as load or bytes. Its totals cover the nodes that accept
 // copies.
 type resource struct {
 	name          string
-	balanced      bool
+	isBalanced    bool
 	use, capacity float64
-	nodes         float64 // number of nodes that provide the resource
+	nodeCount     float64 // number of nodes that provide the resource
 
-	mean      float64 // use per capacity
-	reference float64 // the mean, with a lower limit; deviations are relative to it
-	scale     float64 // converts use per capacity to bands
-	share     float64 // converts use to a fraction of an average node's reference use
+	meanUtilization float64 // use per capacity
+	refUtilization  float64 // the mean, with a lower limit; deviations are relative to it
+	toBands         float64 // converts use per capacity to bands
+	toNodeShare     float64 // converts use to a fraction of an average node's reference use
 }
 
-// gauge is one node's use and capacity of one resource.
-type gauge struct {
-	use     int64   // when all open and planned moves have ended
-	limit   int64   // the highest use allowed
-	perUnit float64 // 1/capacity; 0 = the node has no such capacity
+// resourceGauge is one node's use and capacity of one resource.
+type resourceGauge struct {
+	use         int64   // the use after all open and planned moves
+	limit       int64   // the highest use allowed
+	invCapacity float64 // 1/capacity; 0 = the node has no such capacity
 }
 
-// fill returns the use per capacity.
-func (g *gauge) fill() float64 { return float64(g.use) * g.perUnit }
+// utilization returns the use per capacity.
+func (g *resourceGauge) utilization() float64 { return float64(g.use) * g.invCapacity }
 
 // deviation returns how far a node's use per capacity is above the cluster's mean, in bands.
-func (r *resource) deviation(g *gauge) float64 { return (g.fill() - r.mean) * r.scale }
+func (r *resource) deviation(g *resourceGauge) float64 {
+	return (g.utilization() - r.meanUtilization) * r.toBands
+}
 
 // findResources lists the resources, and measures the nodes.
 func (b *passScores) findResources() {
 	names := []string{placement.ResourceLoad, placement.ResourceBytes, placement.ResourceCopies}
-	open, sized := make([]*placement.Node, 0, len(b.open)), true
+	open, sized := make([]*placement.Node, 0, len(b.openNodes)), true
 	for i := range b.nodes {
 		n := &b.nodes[i]
 		for _, r := range n.Resources {
@@ -96,18 +101,18 @@ func (b *passScores) findResources() {
 				names = append(names, r.Name)
 			}
 		}
-		if n.open {
+		if n.acceptsCopies {
 			open, sized = append(open, n.Node), sized && n.CapacityBytes > 0
 		}
 	}
-	b.resources = make([]resource, len(names)+1) // the last stands for those that no node has
+	b.resources = make([]resource, len(names)+1) // the last entry stands for all resources that no node has
 	for k, name := range names {
 		b.resources[k].name = name
 	}
 	if variation := b.view.Loads.Variation; variation > 0 {
-		b.loadNoise = noiseAbove + noiseMore*float64(variation)/100
+		b.loadNoise = noiseBandsAbove + noiseBandsPerVariation*float64(variation)/100
 	}
-	size, gauges := scheduler.LoadCapacities(open), make([]gauge, len(b.nodes)*len(b.resources))
+	size, gauges := scheduler.LoadCapacities(open), make([]resourceGauge, len(b.nodes)*len(b.resources))
 	for i := range b.nodes {
 		n := &b.nodes[i]
 		n.gauges, gauges = gauges[:len(b.resources)], gauges[len(b.resources):]
@@ -119,12 +124,12 @@ func (b *passScores) findResources() {
 		for _, r := range n.Resources {
 			b.setCapacity(n, b.resourceIndex(r.Name), float64(r.Amount), int64(r.Amount))
 		}
-		b.measure(n)
+		b.updateNodeUse(n)
 	}
 	for k := range names {
 		r := &b.resources[k]
-		if r.balanced = r.nodes > 0 && b.view.Config.Balances(r.name) && (sized || k != resourceBytes); r.balanced {
-			b.balanced = append(b.balanced, k)
+		if r.isBalanced = r.nodeCount > 0 && b.view.Config.Balances(r.name) && (sized || k != resourceBytes); r.isBalanced {
+			b.balancedIndexes = append(b.balancedIndexes, k)
 		}
 	}
 }
@@ -143,21 +148,21 @@ func (l *resourceTable) setCapacity(n *node, k int, capacity float64, limit int6
 	if capacity <= 0 {
 		return
 	}
-	if n.gauges[k] = (gauge{limit: limit, perUnit: 1 / capacity}); n.open {
+	if n.gauges[k] = (resourceGauge{limit: limit, invCapacity: 1 / capacity}); n.acceptsCopies {
 		l.resources[k].capacity += capacity
-		l.resources[k].nodes++
+		l.resources[k].nodeCount++
 	}
 }
 
-// measure updates what n uses, and the totals.
-func (b *passScores) measure(n *node) {
-	h := b.reserved.Planned(n.ID)
-	n.busy = b.view.Usage(n.ID).MovesIn >= b.view.Config.NodeMovesInMax
-	if n.Relief.ScoredBy != "" && b.reserved.Rests(n.ID) {
-		n.resting = true // this pass has refilled it enough
+// updateNodeUse updates a node's use of each resource from the reservations, and adjusts the cluster's totals.
+func (b *passScores) updateNodeUse(n *node) {
+	h := b.reservations.Planned(n.ID)
+	n.moveBudgetSpent = b.view.Usage(n.ID).MovesIn >= b.view.Config.NodeMovesInMax
+	if n.Relief.ScoredBy != "" && b.reservations.Rests(n.ID) {
+		n.refillPaused = true // this pass has moved enough copies back to the node
 	}
-	n.awaitsRelief = n.health < 1 && !b.reserved.MayRelieve(n.ID)
-	others := int64(0) // of resources that no node has
+	n.awaitsEvictionEffect = n.health < 1 && !b.reservations.MayRelieve(n.ID)
+	others := int64(0) // total use of the resources that no node has
 	for _, r := range h.Uses {
 		others += int64(r.Amount)
 	}
@@ -177,7 +182,7 @@ func (b *passScores) measure(n *node) {
 			g.use = int64(h.Uses.Get(r.name))
 			others -= g.use
 		}
-		if n.open && g.perUnit > 0 {
+		if n.acceptsCopies && g.invCapacity > 0 {
 			r.use += float64(g.use - was)
 		}
 	}
@@ -186,32 +191,32 @@ func (b *passScores) measure(n *node) {
 // updateMeans derives the means from the totals.
 func (l *resourceTable) updateMeans() {
 	size := 0.0
-	for _, k := range l.balanced {
+	for _, k := range l.balancedIndexes {
 		r := &l.resources[k]
-		r.mean, r.reference = r.use/r.capacity, max(r.use, 1)/r.capacity
+		r.meanUtilization, r.refUtilization = r.use/r.capacity, max(r.use, 1)/r.capacity
 		if k == resourceBytes {
-			r.reference = max(r.reference, fillMin)
-		} else if k == resourceLoad && slices.Max(l.balanced) > resourceCopies {
-			r.reference = max(r.reference, weightMin*l.resources[resourceCopies].use/r.capacity)
+			r.refUtilization = max(r.refUtilization, referenceFillMin)
+		} else if k == resourceLoad && slices.Max(l.balancedIndexes) > resourceCopies {
+			r.refUtilization = max(r.refUtilization, referenceWeightMin*l.resources[resourceCopies].use/r.capacity)
 		}
-		r.scale, r.share = 1/(r.reference*band), r.nodes/(r.reference*r.capacity)
-		size += r.use * r.share / max(l.resources[resourceCopies].use, 1)
+		r.toBands, r.toNodeShare = 1/(r.refUtilization*deviationBand), r.nodeCount/(r.refUtilization*r.capacity)
+		size += r.use * r.toNodeShare / max(l.resources[resourceCopies].use, 1)
 	}
-	l.copySizeMin = min(2*size, lightMax)
+	l.copySizeMin = min(2*size, smallCopySizeMax)
 }
 
-// amounts says how much of each resource some copies take.
-type amounts []int64
+// resourceAmounts says how much of each resource some copies take.
+type resourceAmounts []int64
 
 // amountsOf returns the resources that a copy with the given weight and size uses. It reuses the slice a.
-func (l *resourceTable) amountsOf(a amounts, c *placement.Chain, weight, bytes int64) amounts {
-	a = append(a[:0], make(amounts, len(l.resources))...)
+func (l *resourceTable) amountsOf(a resourceAmounts, c *placement.Chain, weight, bytes int64) resourceAmounts {
+	a = append(a[:0], make(resourceAmounts, len(l.resources))...)
 	l.addCopy(a, c, weight, bytes)
 	return a
 }
 
 // addCopy adds the resources of a copy with the given weight and size to the amounts.
-func (l *resourceTable) addCopy(a amounts, c *placement.Chain, weight, bytes int64) {
+func (l *resourceTable) addCopy(a resourceAmounts, c *placement.Chain, weight, bytes int64) {
 	a[resourceLoad] += weight
 	a[resourceBytes] += bytes
 	a[resourceCopies]++
@@ -220,8 +225,8 @@ func (l *resourceTable) addCopy(a amounts, c *placement.Chain, weight, bytes int
 	}
 }
 
-// fits reports whether the node has room for the amounts.
-func (n *node) fits(a amounts) bool {
+// hasRoomFor reports whether the node has room for the amounts.
+func (n *node) hasRoomFor(a resourceAmounts) bool {
 	for k, g := range n.gauges {
 		if a[k] > g.limit-g.use && (a[k] > 0 || k == resourceBytes) {
 			return false
@@ -232,7 +237,7 @@ func (n *node) fits(a amounts) bool {
 
 // shareToFree returns the fraction of its use that the node must free to fit the amounts, in the scarcest resource.
 // The result is 1 or more if the node would be too small even when empty.
-func (n *node) shareToFree(a amounts) float64 {
+func (n *node) shareToFree(a resourceAmounts) float64 {
 	most := 0.0
 	for k, g := range n.gauges {
 		if a[k] > g.limit {
@@ -246,110 +251,112 @@ func (n *node) shareToFree(a amounts) float64 {
 
 // demand is what a copy uses of the resources that are balanced.
 type demand struct {
-	needs []need
-	size  float64 // the sum of its shares of an average node
+	byResource []resourceDemand
+	size       float64 // the fractions of an average node that the copy uses, summed over resources
 }
 
-// need is the demand for one resource.
-type need struct {
-	index  int
-	amount float64
-	weight float64 // the resource's share of the price; a demand's weights sum to 1
+// resourceDemand is the demand for one resource.
+type resourceDemand struct {
+	resourceIndex int
+	amount        float64
+	priceShare    float64 // the resource's share of the price; a demand's weights sum to 1
 }
 
-// set computes the demand for the amounts. An existing copy is scaled up to at least copySizeMin.
-func (d *demand) set(l *resourceTable, a amounts, exists bool) {
-	d.needs, d.size = d.needs[:0], 0
-	for _, k := range l.balanced {
+// compute computes the demand for the amounts. An existing copy is scaled up to at least copySizeMin.
+func (d *demand) compute(l *resourceTable, a resourceAmounts, exists bool) {
+	d.byResource, d.size = d.byResource[:0], 0
+	for _, k := range l.balancedIndexes {
 		if a[k] > 0 {
-			share := float64(a[k]) * l.resources[k].share
-			d.needs, d.size = append(d.needs, need{k, float64(a[k]), share}), d.size+share
+			share := float64(a[k]) * l.resources[k].toNodeShare
+			d.byResource, d.size = append(d.byResource, resourceDemand{k, float64(a[k]), share}), d.size+share
 		}
 	}
-	for i := range d.needs {
-		if d.needs[i].weight /= d.size; exists {
-			d.needs[i].amount *= max(l.copySizeMin/d.size, 1)
+	for i := range d.byResource {
+		if d.byResource[i].priceShare /= d.size; exists {
+			d.byResource[i].amount *= max(l.copySizeMin/d.size, 1)
 		}
 	}
 }
 
-// price returns the price of a copy on n, which gets it (sign 1) or has it (-1).
+// price returns the price of a copy on a node. The sign is 1 if the node would get the copy, and -1 if the node
+// already has it.
 func (l *resourceTable) price(n *node, d *demand, sign float64) (price float64) {
-	for _, x := range d.needs {
-		price += x.weight * l.slope(n, x.index, sign*x.amount)
+	for _, x := range d.byResource {
+		price += x.priceShare * l.penaltySlope(n, x.resourceIndex, sign*x.amount)
 	}
 	return price
 }
 
-// slope returns the mean slope of the potential of a resource, while its use on n changes.
-func (l *resourceTable) slope(n *node, k int, change float64) float64 {
+// penaltySlope returns the mean slope of the node's penalty for resource k, over the given change in use.
+func (l *resourceTable) penaltySlope(n *node, k int, change float64) float64 {
 	r, g := &l.resources[k], &n.gauges[k]
 	from := r.deviation(g)
-	to := from + change*g.perUnit*r.scale
-	a, b := beyondHinge(from), beyondHinge(to)
+	to := from + change*g.invCapacity*r.toBands
+	a, b := beyondSteepThreshold(from), beyondSteepThreshold(to)
 	if a*b > 0 || a == b {
-		return (flat*(from+to) + steep*(a+b)) / 2
+		return (flatCurvature*(from+to) + steepCurvature*(a+b)) / 2
 	}
-	return (flat*(from+to) + steep*(b*b-a*a)/(to-from)) / 2
+	return (flatCurvature*(from+to) + steepCurvature*(b*b-a*a)/(to-from)) / 2
 }
 
-// beyondHinge returns how far a deviation is above the hinge, or below its negative.
-func beyondHinge(deviation float64) float64 {
+// beyondSteepThreshold returns the signed part of a deviation that lies outside ±steepThreshold.
+func beyondSteepThreshold(deviation float64) float64 {
 	switch {
-	case deviation > hinge:
-		return deviation - hinge
-	case deviation < -hinge:
-		return deviation + hinge
+	case deviation > steepThreshold:
+		return deviation - steepThreshold
+	case deviation < -steepThreshold:
+		return deviation + steepThreshold
 	}
 	return 0
 }
 
-// lead returns how far the source node's use of resource k exceeds the target's, after adding an amount to the
-// target. The unit is leadMin. A difference that may be mere noise in measured loads counts as 0.
-func (l *resourceTable) lead(from, to *node, k int, amount float64) float64 {
+// useMargin returns how far the source node's use of resource k exceeds the target's, after adding an amount to the
+// target. The unit is useMarginMin. A difference that may be mere noise in measured loads counts as 0.
+func (l *resourceTable) useMargin(from, to *node, k int, amount float64) float64 {
 	r, g := &l.resources[k], &to.gauges[k]
 	high, low := r.deviation(&from.gauges[k]), r.deviation(g)
-	if k == resourceLoad && l.loadNoise > 0 && high < l.loadNoise && low > -noiseBelow*l.loadNoise {
+	if k == resourceLoad && l.loadNoise > 0 && high < l.loadNoise && low > -noiseBelowFactor*l.loadNoise {
 		return 0
 	}
-	return (high - low - amount*g.perUnit*r.scale) / leadMin
+	return (high - low - amount*g.invCapacity*r.toBands) / useMarginMin
 }
 
-// peakUse returns the node's highest use of any balanced resource, relative to resource.reference, and that
+// peakUse returns the node's highest use of any balanced resource, relative to resource.refUtilization, and that
 // resource.
 func (l *resourceTable) peakUse(n *node) (peak float64, resource int) {
-	peak, resource = math.Inf(-1), none
-	for _, k := range l.balanced {
-		if g := &n.gauges[k]; g.perUnit > 0 && g.fill()/l.resources[k].reference > peak {
-			peak, resource = g.fill()/l.resources[k].reference, k
+	peak, resource = math.Inf(-1), noIndex
+	for _, k := range l.balancedIndexes {
+		if g := &n.gauges[k]; g.invCapacity > 0 && g.utilization()/l.resources[k].refUtilization > peak {
+			peak, resource = g.utilization()/l.resources[k].refUtilization, k
 		}
 	}
 	return peak, resource
 }
 
 // peakUseOf returns the peakUse that the node would have if it held only the given amounts.
-func (l *resourceTable) peakUseOf(a amounts, n *node) (peak float64) {
-	for _, k := range l.balanced {
+func (l *resourceTable) peakUseOf(a resourceAmounts, n *node) (peak float64) {
+	for _, k := range l.balancedIndexes {
 		if g := &n.gauges[k]; a[k] > g.limit {
 			return math.Inf(1)
 		} else if a[k] > 0 {
-			peak = max(peak, float64(a[k])*g.perUnit/l.resources[k].reference)
+			peak = max(peak, float64(a[k])*g.invCapacity/l.resources[k].refUtilization)
 		}
 	}
 	return peak
 }
 
-// scoreOf returns the score of a node whose price is that much above the best: 0.5 at 1, and
-// always more than 0.1.
-func scoreOf(excess float64) float64 {
+// scoreForPriceExcess converts the difference between a node's price and the best price into a score. A difference
+// of 0 gives 1, a difference of 1 gives 0.5, and the score always stays above 0.1.
+func scoreForPriceExcess(excess float64) float64 {
 	if excess > 1.6 {
 		return 0.1 + 0.16/excess
 	}
 	return 1 - max(excess, 0)/2
 }
 
-// excessAt is the inverse of scoreOf: it returns the price difference beyond which a node scores below floor.
-func excessAt(floor float64) float64 {
+// priceExcessAt is the inverse of scoreForPriceExcess: it returns the price difference beyond which a node scores
+// below floor.
+func priceExcessAt(floor float64) float64 {
 	switch {
 	case floor <= 0.1:
 		return math.Inf(1)

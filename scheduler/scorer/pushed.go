@@ -10,40 +10,41 @@ import (
 func (b *passScores) pushedScore(i int) placement.Score {
 	n := &b.nodes[i]
 	switch {
-	case b.pushed.Specific():
-		return b.current.pushedRows.Of(n.Node, b.current.holds(i)).Score
-	case n.pushed.Held != n.pushed.New && b.current.holds(i):
-		return n.pushed.Held
+	case b.pushedScores.Specific():
+		return b.currentChain.pushedScores.Of(n.Node, b.currentChain.hasCopyOn(i)).Score
+	case n.pushedRange.Held != n.pushedRange.New && b.currentChain.hasCopyOn(i):
+		return n.pushedRange.Held
 	}
-	return n.pushed.New
+	return n.pushedRange.New
 }
 
-// isHeldByScores reports whether the scores of users keep load balance from moving the copy to node i.
+// isHeldByScores reports whether user-supplied scores forbid moving the copy to node i merely to even out the load.
 func (s *scoredCopy) isHeldByScores(i int) bool {
 	if !relief.Paced(s.view) {
 		return false
 	}
-	hold, _ := s.refill(i).Hold(s.view)
+	hold, _ := s.asRefill(i).Hold(s.view)
 	return hold != relief.NotHeld
 }
 
-// refill describes a move of the copy to node i for load balance.
-func (s *scoredCopy) refill(i int) relief.Refill {
+// asRefill describes a move of the copy to node i as a [relief.Refill], which decides whether load balancing may
+// fill that node.
+func (s *scoredCopy) asRefill(i int) relief.Refill {
 	n := &s.nodes[i]
 	from, _ := s.customScore(&s.nodes[s.victim])
 	to, known := s.customScore(n)
 	r := relief.Refill{
-		From: s.fromNode, FromScore: min(millionths(from), s.pushedScore(s.victim)),
-		To: n.Node, ToScore: millionths(to),
-		Floor: s.current.floor, Gap: s.current.gap,
+		From: s.fromNode, FromScore: min(toScore(from), s.pushedScore(s.victim)),
+		To: n.Node, ToScore: toScore(to),
+		Floor: s.currentChain.floor, Gap: s.currentChain.gap,
 	}
-	if s.current.preferences.missed(i) >= s.here.unpreferred { // a preferred node never has enough
+	if s.currentChain.preferences.missedShare(i) >= s.ownRating.missedPreferences { // a preferred node counts as empty
 		r.Fill = 1
-		for _, x := range s.demand.needs {
-			r.Fill = min(r.Fill, 1+band*s.resources[x.index].deviation(&n.gauges[x.index]))
+		for _, x := range s.demand.byResource {
+			r.Fill = min(r.Fill, 1+deviationBand*s.resources[x.resourceIndex].deviation(&n.gauges[x.resourceIndex]))
 		}
 	}
-	if pushed := s.pushedScore(i); pushed != scoring.Missing || !s.current.pushedRows.Omit(n.Node) {
+	if pushed := s.pushedScore(i); pushed != scoring.Missing || !s.currentChain.pushedScores.Omit(n.Node) {
 		r.ToScore = min(r.ToScore, pushed)
 	} else if !known {
 		r.ToScore = placement.NoScore
@@ -53,38 +54,39 @@ func (s *scoredCopy) refill(i int) relief.Refill {
 
 // Withheld returns the hold that keeps the chain's copy from moving to a better node, and when that hold ends.
 func (b *passScores) Withheld(chain placement.ChainID, from, to placement.NodeID) (relief.Hold, placement.Time) {
-	s, i := b.copyOf(chain, from), b.index(to)
+	s, i := b.copyOf(chain, from), b.nodeIndex(to)
 	o := s.rateNode(i)
 	switch {
-	case s.needsNode || !s.canTakeCopy(i) || millionths(s.against(&s.here, &o)) >= s.current.floor || !s.wouldNotLast(&o):
+	case s.needsNewNode || !s.canTakeCopy(i) || toScore(s.scoreAgainst(&s.ownRating, &o)) >= s.currentChain.floor ||
+		!s.wouldBeUndone(&o):
 		return relief.NotHeld, placement.Never
-	case b.nodes[i].resting:
+	case b.nodes[i].refillPaused:
 		return relief.Resting, relief.RestsUntil(b.view, b.nodes[i].Node)
 	}
-	return s.refill(i).Hold(b.view)
+	return s.asRefill(i).Hold(b.view)
 }
 
-// Fitness returns how fit a node is for a chain, whatever the other nodes are like.
+// Fitness returns the node's fitness for the chain. Unlike Score, it is not scaled so that the best node gets 1.
 func (b *passScores) Fitness(chain placement.ChainID, node placement.NodeID) placement.Score {
-	i := b.index(node)
-	if i == none || !b.setChain(chain) {
+	i := b.nodeIndex(node)
+	if i == noIndex || !b.selectChain(chain) {
 		return placement.NoScore
 	}
-	c := &b.current
-	return millionths(b.fitnessWith(i, b.nodes[i].healthFor(c.holds(i), c.suspect, c.floor)))
+	c := &b.currentChain
+	return toScore(b.fitnessWithHealth(i, b.nodes[i].healthFor(c.hasCopyOn(i), c.isOverloadSuspect, c.floor)))
 }
 
-// ScoredBy reports whether the copy of chain on node has a better node only because a user's score is low. source
-// names who pushed that score, or is "" for the custom score. ok is false if the node's health is even lower than
-// the user's score.
+// ScoredBy reports whether a user's low score is the only reason to move the chain's copy off the node. It also
+// returns the source that pushed the score, or "" for the custom score. ok is false if the node's health is even
+// lower than the user's score.
 func (b *passScores) ScoredBy(chain placement.ChainID, node placement.NodeID) (source string, ok bool) {
 	s := b.copyOf(chain, node)
-	c, n := &b.current, &b.nodes[s.victim]
-	pushed := c.pushedRows.Of(n.Node, true)
+	c, n := &b.currentChain, &b.nodes[s.victim]
+	pushed := c.pushedScores.Of(n.Node, true)
 	custom, _ := b.customScore(n)
-	fitOtherwise := millionths(b.fitness(c.preferences, s.victim, true, 1)) >= c.floor
+	fitOtherwise := toScore(b.fitness(c.preferences, s.victim, true, 1)) >= c.floor
 	lowest := min(custom, pushed.Score.Float()) <= s.healthOn(s.victim)
-	if !fitOtherwise || !lowest || s.here.ranks.firstDifference(&s.baseline().ranks) != rankFitness {
+	if !fitOtherwise || !lowest || s.ownRating.ranks.firstDifference(&s.bestCandidate().ranks) != rankFitness {
 		return "", false
 	}
 	if custom < pushed.Score.Float() {
@@ -96,7 +98,7 @@ func (b *passScores) ScoredBy(chain placement.ChainID, node placement.NodeID) (s
 // OwnerScore returns the scores of users as they count for owners: the lower of the custom and the pushed score.
 // It returns nil if there are none.
 func (b *passScores) OwnerScore() func(*placement.Chain, *placement.Node) (placement.Score, bool) {
-	pushed := b.pushed.OwnerScore(b.view)
+	pushed := b.pushedScores.OwnerScore(b.view)
 	if b.custom.Score == nil {
 		return pushed
 	}

@@ -7,19 +7,21 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// A node without a capacity may publish the space on the volume of its adapter. That space decides only whether
-// the disk is full. It is no capacity: other files change it, and several nodes may share it.
+// A node that declares no capacity may report the space on its adapter's volume. That space decides only whether
+// the disk is full. It is not used as a capacity, because other files and other nodes may share the volume.
 const (
-	freeMin = 64 << 20 // with less, a volume is full whatever its size
+	freeBytesMin = 64 << 20 // a volume with less free space is full, whatever its size
 
-	// The rebalancer stays below the limit of a volume by this many bytes, this part of the volume and this part of the
-	// copy. So jitter does not drive the copy off again, and nor does the reserve that the node wants for it.
-	headroomBytes       = 32 << 20
-	headroomVolumeParts = 32
-	headroomCopyParts   = 8
+	// The rebalancer leaves headroom below a volume's limit: a fixed number of bytes, plus a fraction of the volume,
+	// plus a fraction of the copy. Without headroom, small changes in free space, or the node's own reserve for the
+	// copy, would evict the copy again.
+	headroomBytes         = 32 << 20
+	headroomVolumeDivisor = 32
+	headroomCopyDivisor   = 8
 )
 
-// readVolume sets the limit of a node without a capacity, if it publishes the space on its volume.
+// readVolume computes from telemetry when the node's volume counts as full. It is for nodes that declare no
+// capacity.
 func (n *node) readVolume(facts placement.Facts, share float64) {
 	s, _ := facts.Sample(n.ID)
 	if s.RoomBytes <= 0 {
@@ -27,24 +29,26 @@ func (n *node) readVolume(facts placement.Facts, share float64) {
 	}
 	n.roomBytes = s.RoomBytes
 	n.freeBytes = s.FreeBytes
-	n.fullAt = min(int64(share*float64(s.RoomBytes)), s.RoomBytes-freeMin)
-	// The node knows its limit more exactly than a rounded sample. But NoSpace ends with its last copy, so copies
-	// wait until the sample agrees. With the old sample, balance would send them straight back.
-	if n.NoSpace && s.FreeBytes < max(2*freeMin, s.RoomBytes/4) {
-		n.fullAt = -1
+	n.fullAtBytes = min(int64(share*float64(s.RoomBytes)), s.RoomBytes-freeBytesMin)
+	// The node's NoSpace flag is more exact than its rounded telemetry. Still, evict copies only once the telemetry
+	// also shows little space. NoSpace is cleared when the last copy leaves, and with stale telemetry the rebalancer
+	// would then send the copies straight back.
+	if n.NoSpace && s.FreeBytes < max(2*freeBytesMin, s.RoomBytes/4) {
+		n.fullAtBytes = -1
 	}
 }
 
-// whyTight returns why the rebalancer treats the volume of n as full for a copy of that size, even if the copy
-// would stay within its limit, or "".
+// whyVolumeTooFull returns why the rebalancer must not move a copy of the given size to the node's volume, even if
+// the copy would fit. It returns "" if the move is allowed.
 //
-// A copy leaves a full volume only for one that keeps half as much again free. Nodes that share a volume have
-// the same free space, although the one with the most data looks the fullest, and no move between them helps.
-func (s *scoredCopy) whyTight(n *node, bytes int64) string {
-	if n.roomBytes == 0 || s.needsNode || n.ID == s.from {
+// A copy leaves a full volume only if the target would still have over 1.5 times the source's free space. This
+// prevents useless moves between nodes that share a volume: they have the same free space, although the node with
+// the most data looks the fullest.
+func (s *scoredCopy) whyVolumeTooFull(n *node, bytes int64) string {
+	if n.roomBytes == 0 || s.needsNewNode || n.ID == s.from {
 		return ""
 	}
-	headroom := headroomBytes + n.roomBytes/headroomVolumeParts + bytes/headroomCopyParts
+	headroom := headroomBytes + n.roomBytes/headroomVolumeDivisor + bytes/headroomCopyDivisor
 	if n.fullDiskRank(bytes+headroom) > 0 {
 		return "too close to the limit for a move"
 	}
@@ -58,15 +62,15 @@ func (s *scoredCopy) whyTight(n *node, bytes int64) string {
 // volumeText describes the volume of n, the candidate's node.
 func (s *scoredCopy) volumeText(o *candidate, n *node) string {
 	text := units.FormatSize(n.freeBytes) + " last reported free"
-	bytes := s.bytesOn(o.node)
+	bytes := s.bytesAddedTo(o.node)
 	switch {
 	case n.NoSpace:
 		return "the volume is full, or nearly full"
 	case n.fullDiskRank(bytes) > 0:
 		return fmt.Sprintf("%s, copies take %s with this one, limit %s", text,
-			units.FormatSize(n.gauges[resourceBytes].use+bytes), units.FormatSize(max(n.fullAt, 0)))
-	case o.ranks[rankRoom] > 0:
-		return text + ", " + s.whyTight(n, bytes)
+			units.FormatSize(n.gauges[resourceBytes].use+bytes), units.FormatSize(max(n.fullAtBytes, 0)))
+	case o.ranks[rankFullDisk] > 0:
+		return text + ", " + s.whyVolumeTooFull(n, bytes)
 	}
 	return text
 }

@@ -15,12 +15,12 @@ type Live struct {
 	scene *Scene
 }
 
-// Start loads the scene into a state machine. Changes there reach the scene only with Stop.
+// Start loads the scene into a state machine. Call Stop to copy the machine's changes back into the scene.
 func (s *Scene) Start() *Live {
 	v := *fsm.New().View()
 	v.ClusterID, v.Lineage, v.Index, v.Term = "scene", "scene", 1, 1
 	v.FeatureLevel = fsm.Level
-	v.Revision, v.Now, v.Config, v.Freeze, v.RepairPause = s.rev, s.Now, s.Config, s.Freeze, s.RepairPause
+	v.Revision, v.Now, v.Config, v.Freeze, v.RepairPause = s.lastRevision, s.Now, s.Config, s.Freeze, s.RepairPause
 	v.RestoreGuard, v.Forced = s.Guard, s.Forced
 	v.Nodes, v.Chains = placement.TableOf(s.Nodes), placement.TableOf(s.Chains)
 	var snapshot bytes.Buffer
@@ -37,7 +37,8 @@ func (s *Scene) Start() *Live {
 // Stop copies the state machine's state back into the scene.
 func (l *Live) Stop() {
 	s, v := l.scene, l.Machine.View()
-	s.rev, s.Freeze, s.RepairPause, s.Guard, s.Forced = v.Revision, v.Freeze, v.RepairPause, v.RestoreGuard, v.Forced
+	s.lastRevision, s.Freeze, s.RepairPause, s.Guard, s.Forced = v.Revision, v.Freeze, v.RepairPause, v.RestoreGuard,
+		v.Forced
 	clear(s.Nodes)
 	v.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
 		own := *n
@@ -80,17 +81,17 @@ func (l *Live) Work() {
 	}
 }
 
-// View returns the scene as a view that later changes do not reach.
+// View returns a snapshot of the scene, which later changes do not affect.
 func (s *Scene) View() *placement.View { return s.Start().View() }
 
-// Apply lets the state machine apply one decision. It may refuse it.
+// Apply submits one decision to the state machine, which may refuse the decision.
 func (s *Scene) Apply(d placement.Decision) {
 	l := s.Start()
 	l.Apply(d)
 	l.Stop()
 }
 
-// Work lets every living node do what it is told.
+// Work lets every living node finish its tasks.
 func (s *Scene) Work() {
 	l := s.Start()
 	l.Work()

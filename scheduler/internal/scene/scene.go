@@ -1,8 +1,8 @@
-// Package scene describes small clusters for the tests of package scheduler and its
-// scorer, in lines of text or by its fields, and lets the state machine apply
-// decisions to them. Every pull succeeds.
+// Package scene builds small clusters for the tests of package scheduler and its scorer. A test describes a cluster
+// in lines of text, or sets the fields of a Scene. The real state machine applies decisions to the scene, and
+// copying always succeeds.
 //
-// A scene belongs to one goroutine. The tests that use it test it.
+// A scene is not safe for concurrent use. The package is tested through the tests that use it.
 package scene
 
 import (
@@ -24,7 +24,7 @@ type Scene struct {
 	Nodes       map[placement.NodeID]*placement.Node
 	Chains      map[placement.ChainID]*placement.Chain
 
-	rev placement.Revision
+	lastRevision placement.Revision
 }
 
 // New returns an empty scene at 1000 s of cluster time with the default
@@ -41,8 +41,8 @@ func Seconds(s float64) placement.Time { return placement.Time(s * float64(time.
 
 // Draw returns the next revision.
 func (s *Scene) Draw() placement.Revision {
-	s.rev++
-	return s.rev
+	s.lastRevision++
+	return s.lastRevision
 }
 
 // AddNode adds an alive and eligible node and returns it for changes.

@@ -34,7 +34,7 @@ func (s *Scene) Line(line string) error {
 	}
 	switch words[0] {
 	case "now":
-		s.Now = clock(words[1])
+		s.Now = parseTime(words[1])
 	case "freeze":
 		s.Freeze = &placement.Freeze{Reason: "work on the racks", Since: s.Now}
 	case "pause":
@@ -42,19 +42,19 @@ func (s *Scene) Line(line string) error {
 	case "guard":
 		s.Guard = []placement.NodeID{placement.NodeID(words[1])}
 	case "config":
-		return set(words[1:], nil, &s.Config)
+		return setOptions(words[1:], nil, &s.Config)
 	case "node":
 		n := s.AddNode(placement.NodeID(words[1]))
-		return set(words[2:], func(key, value string) bool {
+		return setOptions(words[2:], func(key, value string) bool {
 			if key == "maintenance" {
-				n.Absence = &placement.Absence{Until: clock(value)}
+				n.Absence = &placement.Absence{Until: parseTime(value)}
 			}
 			return key == "maintenance"
 		}, n)
 	case "chain":
-		return s.chain(words[1:], holders)
+		return s.parseChain(words[1:], holders)
 	case "move":
-		return s.move(words[1:])
+		return s.parseMove(words[1:])
 	case "forced":
 		from, to, _ := strings.Cut(words[2], ">")
 		s.Forced = append(s.Forced, placement.Forced{
@@ -67,9 +67,9 @@ func (s *Scene) Line(line string) error {
 	return nil
 }
 
-// set stores each key=value in the first of the structs that has such a field, unless
-// special knows it.
-func set(words []string, special func(key, value string) bool, structs ...any) error {
+// setOptions stores each key=value option in the first struct that has such a field. Options that the special
+// function handles are skipped.
+func setOptions(words []string, special func(key, value string) bool, structs ...any) error {
 	for _, w := range words {
 		key, value, _ := strings.Cut(w, "=")
 		if special != nil && special(key, value) {
@@ -82,30 +82,34 @@ func set(words []string, special func(key, value string) bool, structs ...any) e
 	return nil
 }
 
-func (s *Scene) chain(words []string, holders string) error {
+func (s *Scene) parseChain(words []string, holders string) error {
 	c := s.AddChain(placement.ChainID(words[0]), placement.DesiredDefault)
-	err := set(words[1:], func(key, value string) bool {
+	err := setOptions(words[1:], func(key, value string) bool {
 		switch key {
 		case "weight":
-			c.Spec.Weight = int64(number(value) * float64(placement.ScoreOne))
+			c.Spec.Weight = int64(parseNumber(value) * float64(placement.ScoreOne))
 		case "quarantine":
-			c.Quarantine = &placement.Quarantine{Until: clock(value), Failures: 5, Error: "disk on fire"}
+			c.Quarantine = &placement.Quarantine{Until: parseTime(value), Failures: 5, Error: "disk on fire"}
 		case "backoff":
 			node, until, _ := strings.Cut(value, ":")
-			c.Backoffs = append(c.Backoffs, placement.Backoff{Node: placement.NodeID(node), Failures: 1, Until: clock(until)})
+			c.Backoffs = append(c.Backoffs, placement.Backoff{
+				Node: placement.NodeID(node), Failures: 1, Until: parseTime(until),
+			})
 		case "return_ban":
 			words := strings.Split(value, ":")
-			c.ReturnBans = append(c.ReturnBans, placement.ReturnBan{Node: placement.NodeID(words[0]), Copy: placement.NodeID(words[1]), At: clock(words[2])})
+			c.ReturnBans = append(c.ReturnBans, placement.ReturnBan{
+				Node: placement.NodeID(words[0]), Copy: placement.NodeID(words[1]), At: parseTime(words[2]),
+			})
 		default:
 			return false
 		}
 		return true
 	}, c.Spec, c)
-	s.holders(c, holders)
+	s.parseHolders(c, holders)
 	return err
 }
 
-func (s *Scene) holders(c *placement.Chain, text string) {
+func (s *Scene) parseHolders(c *placement.Chain, text string) {
 	for _, w := range strings.Fields(text) {
 		node := placement.NodeID(strings.TrimRight(w, ">-!?"))
 		phase := placement.Ready
@@ -121,24 +125,24 @@ func (s *Scene) holders(c *placement.Chain, text string) {
 	}
 }
 
-func (s *Scene) move(words []string) error {
+func (s *Scene) parseMove(words []string) error {
 	c := s.Chains[placement.ChainID(words[0])]
 	from, to, _ := strings.Cut(words[3], ">")
 	m := placement.Move{
-		ID: placement.MoveID(number(words[1])), Cause: placement.Cause(words[2]), Mode: placement.PlaceFirst,
+		ID: placement.MoveID(parseNumber(words[1])), Cause: placement.Cause(words[2]), Mode: placement.PlaceFirst,
 		From: placement.NodeID(from), To: placement.NodeID(to), Phase: placement.MovePhase(words[4]),
 		Opened: s.Now, ScoreFrom: placement.NoScore, ScoreTo: placement.NoScore,
 	}
 	if h := c.Holder(m.To); h != nil {
 		m.ToEpoch = h.Epoch
 	}
-	err := set(words[5:], nil, &m)
+	err := setOptions(words[5:], nil, &m)
 	c.Moves = append(c.Moves, m)
 	return err
 }
 
-// clock reads a cluster time, Never if it is none.
-func clock(text string) placement.Time {
+// parseTime parses a duration as a cluster time. It returns Never for invalid text.
+func parseTime(text string) placement.Time {
 	d, err := time.ParseDuration(text)
 	if err != nil {
 		return placement.Never
@@ -146,8 +150,8 @@ func clock(text string) placement.Time {
 	return placement.Time(d)
 }
 
-// number reads a number, 0 if it is none.
-func number(text string) float64 {
+// parseNumber parses a float. It returns 0 for invalid text.
+func parseNumber(text string) float64 {
 	f, err := strconv.ParseFloat(text, 64)
 	if err != nil {
 		return 0

@@ -262,7 +262,7 @@ func (s *scoredCopy) rateNode(i int) candidate {
 		n.fullDiskRank(more),
 		s.fitnessThresholds.rank(o.fitness)
 	if s.whyVolumeTooFull(n, more) != "" {
-		o.ranks[rankFullDisk] = 1
+		o.ranks[rankFullDisk] = 2 // worse than a full source, so that load cannot break a tie
 	}
 	o.ranks[rankColocate], o.ranks[rankAntiAffinity] = s.missedColocations(i), s.countConflicts(i)
 	o.price = s.price(n, &s.demand, sign) + surcharge(o.fitness, o.missedPreferences)

@@ -131,3 +131,12 @@ func TestJitteringVolume(t *testing.T) {
 		t.Errorf("the node had %v copies on the small volume, and has %v on the large one", few, now)
 	}
 }
+
+// An emptied node has the least load, but its full volume must get no copy from another full one.
+func TestEmptiedVolumeStaysEmpty(t *testing.T) {
+	s := volumes(mib)
+	s.AddNode("n1").CapacityBytes = 0
+	s.publish(55*mib, 40*mib)
+	s.settle(t)
+	s.atMost(t, 0)
+}

@@ -44,6 +44,33 @@ func TestS38LastResort(t *testing.T) {
 	}
 }
 
+// S38: to even out load, the built-in scorer fills the empty node b only with chains of which it keeps no unsaved copy.
+func TestS38LoadSparesLastResort(t *testing.T) {
+	for _, kept := range []int{6, 10} {
+		s := scene.New()
+		s.AddNode("a")
+		s.AddNode("b")
+		for i := range 10 {
+			s.AddChain(placement.ChainID(fmt.Sprint("x", i)), 1, "a")
+		}
+		v := s.View()
+		for i := range kept {
+			x := v.Chain(placement.ChainID(fmt.Sprint("x", i)))
+			x.Foreign = []placement.NodeID{"b"}
+			x.LastResort = x.Foreign
+		}
+		plan := scheduler.Decide(scheduler.Input{View: v, Now: v.Now, Config: v.Config, Scorer: scorer.New()})
+		if kept < 10 && len(plan.Decisions) == 0 {
+			t.Errorf("%d copies are kept: nothing moves", kept)
+		}
+		for _, d := range plan.Decisions {
+			if len(v.Chain(d.Chain).LastResort) > 0 {
+				t.Errorf("%d copies are kept: a move replaces that of %s", kept, d.Chain)
+			}
+		}
+	}
+}
+
 // withLastResort returns a cluster in which x is on a, and needs a target. state is that of node c.
 func withLastResort(need, state string) *placement.View {
 	s := scene.New()

@@ -270,6 +270,9 @@ func (c *controller) start(ctx context.Context, s holder.Step) error {
 	}
 	forced := s.Promote && s.From == nil
 	if c.server.lacksData() && (forced || !s.Member) {
+		if err := c.checkRoomToCreate(); err != nil && !forced {
+			return err
+		}
 		if err := c.create(ctx); err != nil {
 			return err
 		}

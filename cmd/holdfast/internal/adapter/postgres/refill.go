@@ -95,6 +95,29 @@ func (c *controller) remove(ctx context.Context, names ...string) error {
 	return c.run(cmd)
 }
 
+// An empty database takes at least emptyBytes, and a node refuses a new copy that leaves less than fullBytes free.
+const (
+	emptyBytes = 22 << 20
+	fullBytes  = 32 << 20
+)
+
+// checkRoomToCreate fails if an empty database would fill the volume. The node would refuse that copy anyway, but
+// only after it had taken the last free bytes from the other servers on the volume.
+func (c *controller) checkRoomToCreate() error {
+	needed := uint64(emptyBytes + fullBytes)
+	if !exists(c.machine.templateDir(c.machine.programs[0])) {
+		needed += emptyBytes
+	}
+	if usage, err := c.machine.usage(c.server.home); err == nil && usage.Free < needed {
+		return fmt.Errorf("no-space: an empty database needs %d bytes, and %d are free", needed, usage.Free)
+	}
+	return nil
+}
+
+func (m *machine) templateDir(v version) string {
+	return filepath.Join(m.Dir, ".empty-"+strconv.Itoa(v.major))
+}
+
 // create gives the copy an empty database, whose token is 0.
 func (c *controller) create(ctx context.Context) error {
 	v := c.machine.programs[0]
@@ -124,7 +147,7 @@ func (c *controller) template(ctx context.Context, v version) (string, error) {
 	case <-ctx.Done():
 		return "", ctx.Err()
 	}
-	dir := filepath.Join(m.Dir, ".empty-"+strconv.Itoa(v.major))
+	dir := m.templateDir(v)
 	if exists(dir) {
 		return dir, nil
 	}

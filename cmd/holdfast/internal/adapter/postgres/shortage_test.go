@@ -9,7 +9,10 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/shirou/gopsutil/v4/disk"
 	"golang.org/x/sys/unix"
+
+	"github.com/holdfast-cluster/holdfast/holder"
 )
 
 // limit sets a soft limit of the postmaster, and returns a function that lifts it.
@@ -93,6 +96,21 @@ func TestShortageWithoutReplica(t *testing.T) {
 	a.limit(unix.RLIMIT_NPROC, 1)
 	a.keepServing(18 * time.Second)
 	a.until(a.servingStep(), warns("new sessions"))
+}
+
+// TestNewCopySparesFullVolume: a new copy writes no data until there is room for it.
+func TestNewCopySparesFullVolume(t *testing.T) {
+	t.Parallel()
+	a := newNodes(t, "a")[0]
+	a.restart()
+	c := a.Server.(*controller)
+	c.machine.usage = func(string) (*disk.UsageStat, error) { return &disk.UsageStat{Free: 50 << 20}, nil }
+	sealed := holder.Step{Role: holder.RoleSealed}
+	if _, err := a.doWithin(patience, sealed); err == nil || !c.server.lacksData() {
+		t.Fatalf("the step has made data, or has not failed: %v", err)
+	}
+	c.machine.usage = func(string) (*disk.UsageStat, error) { return &disk.UsageStat{Free: 80 << 20}, nil }
+	a.until(sealed, hasPosition)
 }
 
 // TestLockedCatalogIsNoShortage: a session that waits for a client's lock does not count against the machine.

@@ -15,8 +15,8 @@ import (
 // Capability is a property of a node that rarely changes: a number or a text.
 type Capability struct {
 	Key      string
-	Number   float64 // finite; 0 for a text
-	Text     string  // the value of a text; for a number, its original spelling if [ParseCapability] kept that
+	Number   float64 // the value if IsNumber, otherwise 0; always finite
+	Text     string  // the value, unless IsNumber; a number may keep its original spelling here
 	IsNumber bool
 }
 
@@ -111,8 +111,8 @@ func (l Capabilities) Map() map[string]any {
 // a size (8, 1.5, 16GiB, 24gb, 24 GB, 24G) is a number. Any other value is a text, as is one in
 // quotes, and one whose unit is a single small letter (4k, 10g).
 //
-// A number keeps its spelling in Text if that may be a name (10G, 4K, 1.10), so that an expression
-// which compares with the name matches it.
+// Some numbers may be meant as names (10G, 4K, 1.10). Their spelling is kept in Text, so that an expression
+// such as nic=10G still matches.
 func ParseCapability(word string) (Capability, error) {
 	key, value, ok := strings.Cut(word, "=")
 	if !ok {
@@ -120,9 +120,9 @@ func ParseCapability(word string) (Capability, error) {
 	}
 	value = strings.TrimSpace(value)
 	c := Capability{Key: strings.TrimSpace(key), Text: value}
-	if n, ok := parseTypedNumber(value); ok {
+	if n, ok := parseCommandLineNumber(value); ok {
 		c.Number, c.IsNumber = n+0, true
-		if _, usual := parseNumber(value); usual && !losesZeros(value) {
+		if _, usual := parseNumber(value); usual && !parsingLosesZeros(value) {
 			c.Text = ""
 		}
 	} else if strings.HasPrefix(value, `"`) {
@@ -137,16 +137,16 @@ func ParseCapability(word string) (Capability, error) {
 	return c, Capabilities{c}.Check()
 }
 
-// losesZeros reports whether parsing a decimal number would lose leading or trailing zeros, as in 07 or 1.10.
-func losesZeros(value string) bool {
+// parsingLosesZeros reports whether parsing a decimal number would lose leading or trailing zeros, as in 07 or 1.10.
+func parsingLosesZeros(value string) bool {
 	whole, fraction, _ := strings.Cut(value, ".")
 	return strings.Trim(value, "0123456789.") == "" && !strings.ContainsAny(value, "eE") &&
 		(len(whole) > 1 && whole[0] == '0' || strings.HasSuffix(fraction, "0"))
 }
 
-// parseTypedNumber parses a number as a user types it on the command line. It accepts more spellings of units than
-// parseNumber, which reads the values in the replicated state.
-func parseTypedNumber(value string) (float64, bool) {
+// parseCommandLineNumber parses a number as a user types it on the command line. It accepts more spellings
+// of units than parseNumber, which reads the values in the replicated state.
+func parseCommandLineNumber(value string) (float64, bool) {
 	if n, ok := parseNumber(value); ok {
 		return n, true
 	}
@@ -159,8 +159,8 @@ func parseTypedNumber(value string) (float64, bool) {
 	return n, err == nil
 }
 
-// number returns the capability as a number, if it is one or its text can be parsed as one.
-func (c *Capability) number() (float64, bool) {
+// asNumber returns the capability as a number, if it is one or its text can be parsed as one.
+func (c *Capability) asNumber() (float64, bool) {
 	if c.IsNumber {
 		return c.Number, true
 	}
@@ -185,7 +185,7 @@ func parseNumber(s string) (n float64, ok bool) {
 	return n, err == nil && !math.IsInf(n, 0)
 }
 
-// cutUnit splits s into its digits and the number of bytes of its unit.
+// cutUnit splits a size such as "16KiB" into its digits ("16") and the value of its unit (1024).
 func cutUnit(s string) (digits string, unit float64) {
 	base, end := 1000.0, len(s)-2
 	if strings.HasSuffix(s, "iB") {

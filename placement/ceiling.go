@@ -15,35 +15,37 @@ const ceilingsMax = 8
 type Ceiling struct {
 	Token Token    // the fencing token of the former primary
 	At    Position // no copy should be past this position, except under a later token
-	Nodes []NodeID // the members of that time that have not yet sealed at or below the ceiling
+	Nodes []NodeID // the former primary's members that have yet to seal at or below the ceiling
 }
 
-func (c *Ceiling) exceededBy(node NodeID, p Position) bool {
+func (c *Ceiling) isExceededBy(node NodeID, p Position) bool {
 	return p.Token <= c.Token && p.Compare(c.At) > 0 && slices.Contains(c.Nodes, node)
 }
 
-// Exceeded returns the first ceiling that the node's sealed copy, at position p, is above. It returns nil if
-// there is none, or if p is nil.
+// Exceeded checks the position p of the node's sealed copy against the ceilings, and returns the first
+// ceiling that p exceeds. It returns nil if there is none, or if p is nil.
 func (r *Replication) Exceeded(node NodeID, p *Position) *Ceiling {
 	for i := range r.Ceilings {
-		if p != nil && r.Ceilings[i].exceededBy(node, *p) {
+		if p != nil && r.Ceilings[i].isExceededBy(node, *p) {
 			return &r.Ceilings[i]
 		}
 	}
 	return nil
 }
 
-// CeilingsAfter returns the ceilings to keep when a new primary is chosen from these seals and starts at
-// position from. It adds a ceiling if the last primary has sealed, and removes the ceilings that all of their
-// members have confirmed.
+// CeilingsAfter returns the ceilings to keep once a new primary has been chosen. The argument from is the
+// new primary's starting position.
+//
+// If the last primary has sealed, it gets a ceiling. A ceiling is removed once all of its nodes have sealed
+// without exceeding it.
 func (r *Replication) CeilingsAfter(seals []Seal, from Position) (open []Ceiling) {
 	all := slices.Clone(r.Ceilings)
 	if i := slices.IndexFunc(seals, func(s Seal) bool { return s.Node == r.Primary }); i >= 0 {
-		all = append(all, r.ceilingOf(seals[i].Position, from))
+		all = append(all, r.lastPrimaryCeiling(seals[i].Position, from))
 	}
 	for _, c := range all {
 		c.Nodes = slices.DeleteFunc(slices.Clone(c.Nodes), func(node NodeID) bool {
-			confirms := func(s Seal) bool { return s.Node == node && !c.exceededBy(node, s.Position) }
+			confirms := func(s Seal) bool { return s.Node == node && !c.isExceededBy(node, s.Position) }
 			return slices.ContainsFunc(seals, confirms)
 		})
 		if len(c.Nodes) > 0 {
@@ -58,9 +60,9 @@ func (r *Replication) CeilingsAfter(seals []Seal, from Position) (open []Ceiling
 	return open
 }
 
-// ceilingOf returns the ceiling of the last primary. end is the position of its seal, and from is the position
+// lastPrimaryCeiling returns the ceiling of the last primary. end is the position of its seal, and from is the position
 // at which the next primary starts.
-func (r *Replication) ceilingOf(end, from Position) Ceiling {
+func (r *Replication) lastPrimaryCeiling(end, from Position) Ceiling {
 	bounds := []Position{end, from}
 	// If the last primary was chosen but never promoted, its seal does not limit the writes under earlier tokens:
 	// its killed predecessor may have unconfirmed writes past that seal. So raise the ceiling above all earlier

@@ -12,8 +12,8 @@ type Content struct {
 	Size    int64    // bytes
 }
 
-// Phase is the phase of a holder. It is a small number because a million chains have three
-// holders each.
+// Phase says whether a holder is pulling, keeping or dropping its copy. It is one byte to save memory,
+// because the state may have millions of holders.
 type Phase uint8
 
 // Phases of a holder, in order.
@@ -42,13 +42,13 @@ type Holder struct {
 	Epoch       Epoch
 	Phase       Phase
 	Lost        bool   // out of reach for the repair delay, but not removed (docs/internals/rules.md#s1)
-	Unconfirmed bool   // not in an inventory of the node's current incarnation yet (docs/internals/rules.md#s2)
-	Unsaved     bool   // its node has owned the chain, and not yielded cleanly (docs/internals/rules.md#s38)
-	Interrupted bool   // Unsaved is set, but not because a hand-over failed
+	Unconfirmed bool   // the node's current process has not reported the copy yet (docs/internals/rules.md#s2)
+	Unsaved     bool   // the node was the owner, and may have unsaved changes (docs/internals/rules.md#s38)
+	Interrupted bool   // Unsaved was set for another reason than a failed hand-over
 	Since       Time   // when Phase or Unconfirmed was last set
 	Source      NodeID // node to pull from; "" for the chain's first copy
-	SHA256      string // of the copy's content, "" without content
-	SizeBytes   int64  // as last reported
+	SHA256      string // hash of the copy's content; "" if it has no content
+	SizeBytes   int64  // size of the copy, as its node last reported it
 }
 
 // Cause says why a move is made. Each cause has its own budget.
@@ -103,16 +103,16 @@ type Move struct {
 	BytesTotal int64
 	ScoreFrom  Score
 	ScoreTo    Score
-	Unbudgeted bool // does not count against the budgets: opened by or for an upload (docs/internals/rules.md#s3), or small
+	Unbudgeted bool // exempt from the move budgets, as for an upload or a small copy (docs/internals/rules.md#s3)
 
 	// The following fields are set from feature level 13 on (docs/internals/rules.md#s35).
-	Rate        int64 // bytes per second, over the last move deadline or more; 0 = not measured yet
+	Rate        int64 // bytes per second, averaged over at least Config.MoveDeadline; 0 = not measured yet
 	Marked      Time  // when the current measurement of Rate began; Never = when the target was assigned
 	MarkedBytes int64 // BytesDone at the time Marked
-	Relief      bool  // the move counts towards the current batch of moves off From; see [Relief]
+	Relief      bool  // the move is part of its source node's current eviction round; see [Relief]
 }
 
-// Backoff excludes a failed target for a while.
+// Backoff keeps a chain away from a node for a while, after the node has failed to copy or own it.
 type Backoff struct {
 	Node     NodeID
 	Failures int
@@ -122,7 +122,7 @@ type Backoff struct {
 // Quarantine stops new moves of a chain whose targets failed repeatedly.
 type Quarantine struct {
 	Since    Time
-	Until    Time // no move is opened before
+	Until    Time // when the quarantine ends
 	Failures int
 	Error    string // the last failure
 }
@@ -137,15 +137,15 @@ type Chain struct {
 	Moves          []Move      // sorted by id
 	LastRebalance  Time        // start of the cooldown (docs/internals/rules.md#s9)
 	LastConstraint Time        // start of the cooldown for constraint moves
-	ReturnBans     []ReturnBan // nodes to which balance may not move copies back yet
+	ReturnBans     []ReturnBan // nodes to which the rebalancer may not move copies back yet
 	LastDecision   Revision    // revision of its last decision record, 0 = none
-	EverReady      bool        // a copy has been ready, so new ones may not start empty (docs/internals/rules.md#s1)
+	EverReady      bool        // a copy was once ready, so new copies must not start empty (docs/internals/rules.md#s1)
 
 	// AwaitsContent says that a client is about to write new content while copies are
 	// missing. Holders are then assigned without a source, and wait for the client's bytes.
 	AwaitsContent bool
 
-	Failures    int32 // consecutive failed targets
+	Failures    int32 // how many target nodes in a row have failed to copy the chain
 	Content     *Content
 	Backoffs    []Backoff
 	Quarantine  *Quarantine
@@ -153,8 +153,8 @@ type Chain struct {
 	// Foreign lists the nodes with a copy that this cluster neither made nor adopted, in
 	// order. The copy is kept; see [View.Occupied]. The slice is immutable.
 	Foreign []NodeID
-	// LastResort lists the nodes of Foreign whose foreign copy may be replaced if a move or repair has no other
-	// suitable target (docs/internals/rules.md#s38). The slice is immutable.
+	// LastResort is a subset of Foreign. A move or repair may replace the foreign copy on these nodes, but
+	// only if it finds no other suitable target (docs/internals/rules.md#s38). The slice is immutable.
 	LastResort []NodeID
 	Key        string // the key for which a pool created this chain on demand; since feature level 10
 }
@@ -200,8 +200,8 @@ func (c *Chain) SHA256() string {
 	return c.Content.SHA256
 }
 
-// SizeBytes returns the expected size of one copy: that of the content, or of the spec if
-// there is no content. [View.SizeOf] also knows of copies that have grown.
+// SizeBytes returns the expected size of one copy: the content's size, or Spec.SizeBytes if there is no
+// content. Unlike [View.SizeOf], it ignores the sizes that nodes report.
 func (c *Chain) SizeBytes() int64 {
 	if c.Content != nil {
 		return c.Content.Size

@@ -11,8 +11,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/internal/feature"
 )
 
-// ConditionsLevel is the feature level from which the state has the conditions of nodes, and knows
-// which nodes must not vote.
+// ConditionsLevel is the feature level that adds [Node].Conditions and [Node].NonVoter.
 const ConditionsLevel = feature.Conditions
 
 // ConditionKind says what is wrong with a node.
@@ -20,12 +19,12 @@ type ConditionKind string
 
 // Kinds of conditions (docs/internals/rules.md#s18).
 const (
-	ConditionFailing     ConditionKind = "failing"     // why the node is suspect, sick or dead; ends when it is alive
-	ConditionSlowDisk    ConditionKind = "slow-disk"   // its synced writes are much slower than those of the others
-	ConditionSlowLink    ConditionKind = "slow-link"   // its network is much slower than that of the others, or loses packets
+	ConditionFailing     ConditionKind = "failing"     // the node is suspect, sick or dead
+	ConditionSlowDisk    ConditionKind = "slow-disk"   // the node syncs writes much more slowly than its peers
+	ConditionSlowLink    ConditionKind = "slow-link"   // the node's network loses packets, or is unusually slow
 	ConditionService     ConditionKind = "service"     // its service fails the health check
 	ConditionCertificate ConditionKind = "certificate" // one of its certificates has expired, or will soon
-	ConditionName        ConditionKind = "name"        // a host name does not resolve, or to a wrong address
+	ConditionName        ConditionKind = "name"        // a host name fails to resolve, or gives a wrong address
 )
 
 // Kinds of conditions for a broken channel between a node and its peers. [Condition].Why says in which
@@ -36,13 +35,14 @@ const (
 	ConditionCalls  ConditionKind = "calls"
 )
 
-// ConditionOverloaded says that the run queue or the memory of a node is too high, and has not recovered.
+// ConditionOverloaded says that a node's CPU run queue or memory use has become too high, and has not
+// recovered yet.
 const ConditionOverloaded ConditionKind = "overloaded"
 
 // ConditionStalled says that work which the node began in its leader loop has stopped making progress.
 const ConditionStalled ConditionKind = "stalled"
 
-// Level returns the feature level from which the state has conditions of a known kind.
+// Level returns the feature level that added this kind of condition. The kind must be known.
 func (k ConditionKind) Level() int {
 	if k == ConditionOverloaded || k == ConditionStalled {
 		return feature.Steady
@@ -63,18 +63,19 @@ func (k ConditionKind) Known() bool {
 	return false
 }
 
-// Condition is something that is wrong with a node, with its cause. A node has at most one of each
-// kind. It outlasts a change of leader and, unless it is [ConditionFailing], a restart of the node.
+// Condition is something that is wrong with a node, with its cause. A node has at most one of each kind.
+// Conditions survive a change of leader. All kinds but [ConditionFailing] also survive a restart of the
+// node.
 type Condition struct {
 	Kind  ConditionKind
 	Why   string // a clause without the node's name, as in "a synced write takes 210ms"
 	Since Time
 }
 
-// WhyMax is the maximum length of the cause of a condition, in bytes.
+// WhyMax is the maximum length of [Condition].Why, in bytes.
 const WhyMax = 400
 
-// CheckWhy returns an error if a text cannot be the cause of a condition.
+// CheckWhy returns an error unless the text is a valid [Condition].Why.
 func CheckWhy(why string) error {
 	if len(why) > WhyMax || !utf8.ValidString(why) || strings.ContainsFunc(why, unicode.IsControl) {
 		return fmt.Errorf("cause: it must have at most %d bytes of text and no control character", WhyMax)
@@ -108,11 +109,11 @@ func (n *Node) Condition(kind ConditionKind) *Condition {
 // Slow reports whether the disk or the link of the node is much slower than those of the others.
 func (n *Node) Slow() bool { return n.Slowness() != nil }
 
-// Slowness returns the condition because of which the node is slow, or nil.
+// Slowness returns the node's slow-disk or slow-link condition, or nil if it has neither.
 func (n *Node) Slowness() *Condition {
 	return cmp.Or(n.Condition(ConditionSlowDisk), n.Condition(ConditionSlowLink))
 }
 
-// Impaired reports whether the node should own no chain that another node can own: it is slow, or
-// its service fails the health check.
+// Impaired reports whether the node is slow, or its service fails the health check. An impaired node should
+// own a chain only if no other node can.
 func (n *Node) Impaired() bool { return n.Slow() || n.Condition(ConditionService) != nil }

@@ -11,15 +11,14 @@ import (
 // Config is the replicated configuration, which can change at run time. A chain may
 // override floor, gap, cooldown and repair delay.
 type Config struct {
-	// ScoreFloor is the score below which balance may move a copy. 0..1, default 0.5.
+	// ScoreFloor is the score below which the rebalancer may move a copy. 0..1, default 0.5.
 	ScoreFloor float64
 	// LazyFloor replaces ScoreFloor for chains with policy lazy. 0..1, default 0.25.
 	LazyFloor float64
 	// HysteresisGap is by how much a target's score must exceed the victim's. 0..1, default
 	// 0.2.
 	HysteresisGap float64
-	// Cooldown is how long balance leaves a chain alone after a rebalance. Default 5 min; 0
-	// = none.
+	// Cooldown is how long the rebalancer leaves a chain alone after a rebalance. Default 5 min; 0 = none.
 	Cooldown time.Duration
 	// ConstraintCooldown is the minimum time between two constraint moves of a chain.
 	// Default 60 s (docs/internals/rules.md#s9).
@@ -41,8 +40,9 @@ type Config struct {
 	// which a quarter is reserved. Default 64. BalanceMovesMax and DrainMovesMax limit
 	// balance and drain moves among them. Defaults 16 and 32.
 	MovesMax, BalanceMovesMax, DrainMovesMax int
-	// NodeMovesInMax and NodeMovesOutMax limit the open moves with a victim per node.
-	// Defaults 2 and 4. A drain may use one more into a node, so that balance cannot block it.
+	// NodeMovesInMax and NodeMovesOutMax limit the open moves to and from one node, not counting repairs.
+	// Defaults 2 and 4. A drain may exceed NodeMovesInMax by one, so that balance moves cannot block the
+	// drain.
 	NodeMovesInMax, NodeMovesOutMax int
 	// RepairMovesInMax limits the open repairs to a node, in addition to NodeMovesInMax.
 	// Default 4.
@@ -67,19 +67,19 @@ type Config struct {
 	ForcedTTL time.Duration
 	// MaxVoters is the maximum number of raft voters. 1, 3, 5, 7 or 9; default 5.
 	MaxVoters int
-	// DeadServerTimeout is when a dead voter without a replacement is removed, if the
-	// minimum of docs/internals/rules.md#s16 still holds. Default 24 h.
+	// DeadServerTimeout is how long a dead voter is kept if no standby can replace it. It is then removed,
+	// provided that enough voters remain (docs/internals/rules.md#s16). Default 24 h.
 	DeadServerTimeout time.Duration
 	// WriteCopies is how many disks must store content before it is acknowledged. 0
 	// (default) means ⌊desired/2⌋+1; more than desired means desired.
 	WriteCopies int
 	// ContentSizeMax is the maximum size of a chain's content in bytes. Default 64 GiB.
 	ContentSizeMax int64
-	// MoveBandwidth is the expected bandwidth of a balance move in bytes per second. If it
-	// is above 0, the time that the copy takes, as a fraction of MoveHorizon, is added to
-	// the gap. Default 0: moves cost nothing.
+	// MoveBandwidth is the expected speed of a balance move, in bytes per second. It makes large chains harder
+	// to move: the gap grows by the expected copy time divided by MoveHorizon. Default 0: a chain's size does
+	// not affect the gap.
 	MoveBandwidth int64
-	// MoveHorizon is how long a better place is expected to stay better. 1
+	// MoveHorizon is how long the benefit of a move is expected to last; see MoveBandwidth. 1
 	// min..DurationMax, default 1 h.
 	MoveHorizon time.Duration
 	// LeaseTTL is how long an owner may act after it last renewed its lease, unless
@@ -87,7 +87,7 @@ type Config struct {
 	LeaseTTL time.Duration
 	// HandoverTimeout is how long an owner may take to give a chain back. Default 30 s.
 	HandoverTimeout time.Duration
-	// OwnerCooldown is how long balance leaves a new owner alone. Default 60 s.
+	// OwnerCooldown is how long the rebalancer leaves a new owner alone. Default 60 s.
 	OwnerCooldown time.Duration
 	// DeleteGrace is how long the deletion of a chain can be undone, and how long a replaced
 	// version is kept. Default 24 h; 0 = deletions are final.
@@ -111,9 +111,9 @@ type Config struct {
 	// EvictAfter is how long a copy must stay below the floor before the rebalancer evicts it, or hands its
 	// ownership over. Default 0: at once.
 	EvictAfter time.Duration
-	// EvictShare is the share of a node's chains that may be evicted in one batch (see [Relief]) because a user's
-	// score for the node is low. A batch has at least one chain. Above 0 and up to 1; 0 (default) means 1: all at
-	// once.
+	// EvictShare limits evictions from a node that a user's score rates low. It is the share of the node's
+	// chains that may leave in one eviction round (see [Relief]); at least one chain always may. Above 0 and
+	// up to 1. The default, 0, means 1: all chains may leave at once.
 	EvictShare float64
 }
 
@@ -136,8 +136,8 @@ func DefaultConfig() Config {
 	}
 }
 
-// WithOwnership returns c with defaults for those of LeaseTTL, HandoverTimeout and OwnerCooldown that are
-// zero. Below feature level 4, all three are zero.
+// WithOwnership returns c with defaults in place of a zero LeaseTTL, HandoverTimeout or OwnerCooldown.
+// Below feature level 4, all three are zero.
 func (c Config) WithOwnership() Config {
 	d := DefaultConfig()
 	c.LeaseTTL = cmp.Or(c.LeaseTTL, d.LeaseTTL)
@@ -152,8 +152,8 @@ func (c Config) WithoutOwnership() Config {
 	return c
 }
 
-// AtLevel returns c as a cluster of that feature level stores it: without the settings that it does
-// not know yet.
+// AtLevel returns the configuration in the form that is stored at the given feature level. Settings that
+// need a higher level are zeroed.
 func (c Config) AtLevel(level int) Config {
 	if level < feature.Paced || c.EvictShare == 1 {
 		c.EvictShare = 0
@@ -313,9 +313,9 @@ func (c Config) WriteCopiesFor(s *Spec) int {
 	return min(c.WriteCopies, s.Desired)
 }
 
-// repairReserve returns how many of MovesMax only repairs may use: a quarter, but at least
-// one, unless no other move could open then.
-func (c Config) repairReserve() int { return min(max(c.MovesMax/4, 1), c.MovesMax-1) }
+// movesKeptForRepair returns how many of the MovesMax open moves are reserved for repairs: a quarter, and
+// at least one. If MovesMax is 1, nothing is reserved, so that other moves remain possible.
+func (c Config) movesKeptForRepair() int { return min(max(c.MovesMax/4, 1), c.MovesMax-1) }
 
 // BackoffFor returns how long a target is excluded after that many consecutive failures:
 // BackoffMin, doubling up to BackoffMax.

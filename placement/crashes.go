@@ -5,8 +5,9 @@ import "time"
 // Limits for how a pool handles crashes of its workers (docs/internals/rules.md#w17).
 const (
 	CrashesMax  = 128              // how many recent crashes a pool remembers
-	CrashMemory = 15 * time.Minute // how long a crash counts against the worker's name
-	// CrashLoop is the number of recent crashes after which new workers with the same name start on probation.
+	CrashMemory = 15 * time.Minute // how long a crash is held against later workers with the same name
+	// CrashLoop is how many recent crashes under one worker name put the next worker of that name on
+	// probation. A worker on probation gets few chains; see ProbationChains.
 	CrashLoop = 2
 	// ProbationMin is how long a first probation lasts. It doubles with each further failure, up to
 	// probationDoublings times.
@@ -35,8 +36,8 @@ type Crash struct {
 	At      Time
 }
 
-// Of returns how many sessions with that worker name have crashed within [CrashMemory]. It counts only
-// sessions whose id is less than before. c may be nil.
+// Of counts the crashes of workers with the given name within the last [CrashMemory]. The second argument
+// is a session id; only older sessions count. c may be nil.
 func (c *Crashes) Of(name string, before Incarnation, now Time) (crashes int) {
 	if c == nil {
 		return 0
@@ -54,8 +55,8 @@ func ProbationAfter(earlier int) time.Duration {
 	return ProbationMin << min(earlier, probationDoublings)
 }
 
-// Probation returns until when a worker is on probation because sessions with its name have crashed,
-// or Never.
+// Probation returns when the worker's probation ends, or Never if it has none. A worker starts on
+// probation, and gets few chains, if earlier workers with its name have crashed repeatedly.
 func (p *Pool) Probation(w *Worker) Time {
 	crashes := p.Crashes.Of(w.Name, w.ID, w.Since)
 	if crashes < CrashLoop {
@@ -88,19 +89,20 @@ type Suspicion struct {
 	Chance  int64 // the probability that this is a coincidence, in billionths, rounded up
 }
 
-const chanceOne = 1_000_000_000
+const probabilityOne = 1_000_000_000
 
-// Current reports whether the suspicion still stands: the pool's latest crash hit the chain's owner. s may be
-// nil.
+// Current reports whether the chain is still suspected of crashing its workers: the pool's latest crash hit
+// the chain's owner. s may be nil.
 func (s *Suspicion) Current(p *Pool) bool {
 	return s != nil && p != nil && p.Crashes != nil && s.Last == p.Crashes.Count
 }
 
-// After returns the suspicion after one more crash of the chain's owner. owned is the number of chains that
-// the crashed worker had; chains and workers are the pool's totals. The chance that a crash hits a given chain
-// is owned/chains, but at least 1/workers. s may be nil, and p is the pool before the crash is counted.
+// After returns the updated evidence against a chain after one more crash of the chain's owner. owned is
+// the number of chains that the crashed worker had; chains and workers are the pool's totals. The chance
+// that a crash hits a given chain is owned/chains, but at least 1/workers. s may be nil, and p is the pool
+// before the crash is counted.
 func (s *Suspicion) After(p *Pool, owned, chains, workers int) *Suspicion {
-	next := Suspicion{Chance: chanceOne}
+	next := Suspicion{Chance: probabilityOne}
 	if s.Current(p) {
 		next = *s
 	}
@@ -114,8 +116,9 @@ func (s *Suspicion) After(p *Pool, owned, chains, workers int) *Suspicion {
 	return &next
 }
 
-// Convicts reports whether the evidence suffices to blame the chain: there were at least two crashes, and in a
-// pool with that many chains, the probability that any chain is hit so often by coincidence is below 1 %.
+// Convicts reports whether the chain should be blamed for crashing its workers. That takes at least two
+// crashes, and a probability below 1 % that coincidence explains them. The argument is the number of chains
+// in the pool: the more there are, the likelier it is that one of them is merely unlucky.
 func (s *Suspicion) Convicts(chains int) bool {
-	return s.Crashes > 1 && s.Chance*int64(chains) < chanceOne/100
+	return s.Crashes > 1 && s.Chance*int64(chains) < probabilityOne/100
 }

@@ -10,7 +10,7 @@ type Kind string
 
 // Kinds of decisions.
 const (
-	KindAssign   Kind = "assign"    // add a holder that pulls: a repair, or the refill of an evict-first move
+	KindAssign   Kind = "assign"    // add a copy: a repair, or the second half of an evict-first move
 	KindOpenMove Kind = "open-move" // open a move with a victim
 	KindComplete Kind = "complete"  // complete a move whose target is ready: the victim drops
 	KindCallOff  Kind = "call-off"  // cancel a move
@@ -23,7 +23,7 @@ const (
 	KindMembers  Kind = "members"   // a copy joins or leaves the members of a database; see [Member]
 )
 
-// ReasonName says why a decision was made, for programs.
+// ReasonName is the machine-readable reason for a decision.
 type ReasonName string
 
 // Names of reasons.
@@ -33,8 +33,8 @@ const (
 	ReasonRefill        ReasonName = "refill"          // the second stage of an evict-first move
 	ReasonBelowFloor    ReasonName = "below-floor"     // the score is below the floor, and there is a better node
 	ReasonSwap          ReasonName = "swap"            // the first half of an exchange that balances two nodes
-	ReasonOutsized      ReasonName = "outsized"        // the copy alone overloads its node, and a larger one takes it
-	ReasonMakeRoom      ReasonName = "make-room"       // a copy of another chain has no other place
+	ReasonOutsized      ReasonName = "outsized"        // the copy alone overloads its node, so it moves to a larger node
+	ReasonMakeRoom      ReasonName = "make-room"       // the copy makes room for another chain that fits nowhere else
 	ReasonIneligible    ReasonName = "ineligible"      // the holder's node no longer satisfies the chain
 	ReasonScorerObjects ReasonName = "scorer-objects"  // the scorer does not allow the holder's node to keep the copy
 	ReasonDraining      ReasonName = "draining"        // the holder's node is draining
@@ -56,11 +56,11 @@ const (
 	ReasonWrongBytes    ReasonName = "wrong-bytes"     // the copy could not prove that it has the content
 	ReasonCancelled     ReasonName = "cancelled"       // an operator cancelled the move
 
-	// A hand-over has its YieldCause as the reason, and so has the release that follows.
+	// Reasons for changes of owner. Hand-overs, and the releases that follow them, use a YieldCause instead.
 	ReasonChosen       ReasonName = "chosen"        // the best candidate for a chain without an owner
 	ReasonSuccessor    ReasonName = "successor"     // the previous owner handed the chain over to this one
 	ReasonGivenBack    ReasonName = "given-back"    // the owner's node stops, or its lease has ended
-	ReasonGaveUp       ReasonName = "gave-up"       // the service returned without having been asked
+	ReasonGaveUp       ReasonName = "gave-up"       // the owner's service gave up the chain without being asked
 	ReasonLeaseExpired ReasonName = "lease-expired" // the owner did not renew its lease in time
 	ReasonProcessEnded ReasonName = "process-ended" // the owner's process ended before its lease expired
 
@@ -88,8 +88,8 @@ type Decision struct {
 	Kind          Kind
 	Cause         Cause
 	Chain         ChainID
-	ChainRevision Revision // revision of the chain that it is based on; any other is refused as stale-decision
-	Move          MoveID   // the move to complete or cancel, or the evict-first move to refill
+	ChainRevision Revision // the chain's revision at planning; the decision is refused if that has changed
+	Move          MoveID   // the open move to complete or cancel, or the evict-first move that gets its target
 	From          NodeID
 	To            NodeID
 	Source        NodeID // a live copy to pull from; "" for a chain's first copy
@@ -98,13 +98,13 @@ type Decision struct {
 	ScoreTo       Score
 	Forced        Revision // the queued forced move that this decision opens, 0 = none
 	Reason        Reason
-	Relief        bool // the move relieves the CPU or memory of From (docs/internals/rules.md#s36); feature level 13
-	// ScoredBy names the user's score that has put From below the floor: "source NAME" or "scorer NAME". It is ""
-	// if the decision has another reason, and below level 14.
+	Relief        bool // the source node lacks CPU or memory (docs/internals/rules.md#s36); since feature level 13
+	// ScoredBy names the origin of the user's score that put the source node below the score floor: "source
+	// NAME" for a pushed score, or "scorer NAME". It is "" for other decisions, and below feature level 14.
 	ScoredBy string
 }
 
-// Code says why something was refused, for programs. Empty means accepted.
+// Code is the machine-readable reason for a refusal. The empty code means that the request was accepted.
 type Code string
 
 // Refusal codes. Package api sends them to clients, with an HTTP status.

@@ -27,7 +27,8 @@ func (s *Spec) checkOnSilence() error {
 	return nil
 }
 
-// Continues reports whether the primary of a chain with this spec goes on without the leader.
+// Continues reports whether the spec lets a database's primary keep serving while the leader is
+// unreachable.
 func (s *Spec) Continues() bool {
 	return s.OnSilence == SilenceContinue && s.Acks != nil && *s.Acks > 0
 }
@@ -52,9 +53,9 @@ func (r *Replication) primaryHasSealed(chain ChainID, standings Standings) bool 
 	return !r.Doubted && r.hasStoppedRenewing(s) && s.Position != nil
 }
 
-// MayStillServe returns the nodes that may still run a database's last primary, or renew its lease, although
-// the state lists no primary. The result is sorted. It is nil if those nodes are too few for a primary and
-// Acks replicas.
+// MayStillServe checks whether a database's last primary may still be serving, although the state lists no
+// primary. That is possible while replicas renew its lease. It returns the nodes that may be involved,
+// sorted, or nil if they cannot make up that primary and Acks replicas.
 func (v *View) MayStillServe(c *Chain, standings Standings) []NodeID {
 	r := v.Replication(c.ID)
 	if !r.MayContinue(c.Spec) {

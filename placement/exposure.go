@@ -30,24 +30,26 @@ func (e Exposure) Contains(n *Node) bool {
 	return n.Zone == e.Zone && (e.Domain == IsolateZone || n.Rack == e.Rack)
 }
 
-// Domains knows the zones and racks of a cluster. It is not safe for concurrent use.
+// Domains counts the failure domains (zones and racks) of a cluster, to judge how well chains are spread.
+// It is not safe for concurrent use.
 type Domains struct {
 	nodes []*Node
-	// counts caches the numbers of zones and racks among the nodes that satisfy a list of required expressions.
+	// countCache caches the numbers of zones and racks among the nodes that satisfy a list of required expressions.
 	// The key is that list, joined with zero bytes.
-	counts map[string]*domainCounts
+	countCache map[string]*domainCounts
 }
 
-// domainCounts counts named zones and racks. Each count is capped where a larger one would change no result.
+// domainCounts counts the zones and racks that nodes have declared. The counts are capped, because larger
+// values would not change any chain's [Exposure].
 type domainCounts struct {
 	zones, racks int            // counted over all matching nodes; at most 2
-	openZones    int            // zones with a node that is eligible, not dead, and has a weight above 0
-	openRacks    map[string]int // racks with such a node, by zone
+	usableZones  int            // zones with a node that is eligible, not dead, and has a weight above 0
+	usableRacks  map[string]int // racks with such a node, by zone
 }
 
 // Domains returns the zones and racks of v. It looks at every node.
 func (v *View) Domains() *Domains {
-	d := &Domains{counts: map[string]*domainCounts{}}
+	d := &Domains{countCache: map[string]*domainCounts{}}
 	v.Nodes.Ascend("", func(_ NodeID, n *Node) bool {
 		if n.State != NodeLeft && (n.Zone != "" || n.Rack != "") {
 			d.nodes = append(d.nodes, n)
@@ -62,11 +64,11 @@ func (v *View) Domains() *Domains {
 // changed.
 func (d *Domains) Update(v *View) (changed bool) {
 	d.nodes = v.Domains().nodes
-	for _, key := range sortedKeys(d.counts) {
-		before, after := d.counts[key], d.count(key)
-		d.counts[key] = after
+	for _, key := range sortedKeys(d.countCache) {
+		before, after := d.countCache[key], d.countDomains(key)
+		d.countCache[key] = after
 		changed = changed || before.zones != after.zones || before.racks != after.racks ||
-			before.openZones != after.openZones || !maps.Equal(before.openRacks, after.openRacks)
+			before.usableZones != after.usableZones || !maps.Equal(before.usableRacks, after.usableRacks)
 	}
 	return changed
 }
@@ -81,10 +83,10 @@ func (d *Domains) countsFor(s *Spec) *domainCounts {
 			key += expr + "\x00"
 		}
 	}
-	if d.counts[key] == nil {
-		d.counts[key] = d.count(key)
+	if d.countCache[key] == nil {
+		d.countCache[key] = d.countDomains(key)
 	}
-	return d.counts[key]
+	return d.countCache[key]
 }
 
 // isLocationExpr reports whether an expression is about a node's zone, rack or id.
@@ -93,7 +95,7 @@ func isLocationExpr(expr string) bool {
 	return key == "zone" || key == "rack" || key == "node"
 }
 
-func (d *Domains) count(key string) *domainCounts {
+func (d *Domains) countDomains(key string) *domainCounts {
 	chosen := Chain{Spec: &Spec{Require: strings.FieldsFunc(key, func(r rune) bool { return r == 0 })}}
 	type domain struct {
 		zone, rack string
@@ -107,7 +109,7 @@ func (d *Domains) count(key string) *domainCounts {
 		seen[x] = true
 		return min(count+1, limit)
 	}
-	out := &domainCounts{openRacks: map[string]int{}}
+	out := &domainCounts{usableRacks: map[string]int{}}
 	for _, n := range d.nodes {
 		if n.unmetRequirement(&chosen) != "" {
 			continue
@@ -118,27 +120,27 @@ func (d *Domains) count(key string) *domainCounts {
 			out.zones = add(domain{zone: n.Zone}, out.zones, 2)
 		}
 		if n.Zone != "" && open {
-			out.openZones = add(domain{zone: n.Zone, open: true}, out.openZones, DesiredMax)
+			out.usableZones = add(domain{zone: n.Zone, open: true}, out.usableZones, DesiredMax)
 		}
 		if n.Rack != "" {
 			out.racks = add(domain{n.Zone, n.Rack, false}, out.racks, 2)
 		}
 		if n.Rack != "" && open {
-			out.openRacks[n.Zone] = add(domain{n.Zone, n.Rack, true}, out.openRacks[n.Zone], DesiredMax)
+			out.usableRacks[n.Zone] = add(domain{n.Zone, n.Rack, true}, out.usableRacks[n.Zone], DesiredMax)
 		}
 	}
 	return out
 }
 
-// ExposureOf judges how the copies of c are spread. v must have the nodes that d describes.
+// ExposureOf judges how the copies of c are spread. d must be up to date with the nodes of the view.
 //
-// A chain is exposed if it wants several copies and has all in one zone or rack, although the cluster
-// has another. It is crowded if a zone or rack has more than its isolation, its MaxPerZone or an even
-// spread over the eligible nodes allows. What the spec asks for is no flaw: one copy, no spread, or
-// a required zone. Nodes that name no zone or rack share none, unless the chain is isolated.
+// A chain is exposed if it wants several copies and has all in one zone or rack, although the cluster has
+// another. It is crowded if a zone or rack has more than its isolation, its MaxPerZone or an even spread
+// over the eligible nodes allows. A chain is not flagged for what its spec asks for: one copy, no spread,
+// or a required zone. Nodes without a zone or rack count as sharing one only if the spec sets Isolate.
 //
-// Copies count until they are lost, and new ones from their assignment. A copy that is being moved
-// counts at its source until the target is ready.
+// A copy counts from when it is assigned until it is lost. A copy that is being moved counts at its source
+// until the target is ready.
 //
 // An even spread also ignores dead nodes and those with weight 0. A chain has only one exposure: exposed
 // comes before crowded, and for the same risk a zone comes before a rack.
@@ -156,7 +158,7 @@ func (d *Domains) ExposureOf(v *View, c *Chain) Exposure {
 	if len(nodes) == 0 || len(nodes) < s.Desired && v.PullingCount(c) == len(nodes) { // nothing to lose yet
 		return Exposure{}
 	}
-	zone, rack := counts.fullest(s, nodes, IsolateZone), counts.fullest(s, nodes, IsolateRack)
+	zone, rack := counts.mostOverfull(s, nodes, IsolateZone), counts.mostOverfull(s, nodes, IsolateRack)
 	switch all := len(nodes); {
 	case zone.Copies == all && zone.Zone != "" && counts.zones > 1 && zone.Allowed < s.Desired:
 		zone.Risk = RiskExposed
@@ -196,9 +198,9 @@ func (v *View) appendCopyNodes(c *Chain, nodes []*Node) []*Node {
 	return nodes
 }
 
-// fullest returns the zone or rack that exceeds its limit of copies by the most. The result has RiskCrowded if
+// mostOverfull returns the zone or rack that exceeds its limit of copies by the most. The result has RiskCrowded if
 // a limit would still be exceeded after the chain's surplus copies were dropped.
-func (counts *domainCounts) fullest(s *Spec, nodes []*Node, domain Isolation) Exposure {
+func (counts *domainCounts) mostOverfull(s *Spec, nodes []*Node, domain Isolation) Exposure {
 	var worst Exposure
 	excess := 0
 	for i, n := range nodes {
@@ -231,9 +233,11 @@ func (counts *domainCounts) fullest(s *Spec, nodes []*Node, domain Isolation) Ex
 	return worst
 }
 
-// copiesAllowed returns the most copies that the zone or rack in e should have. inZone is the number of copies
-// in e.Zone. all says that the zone or rack has every copy; the limit then assumes at least two domains, even
-// if the second one takes no copies now.
+// copiesAllowed returns the most copies that the zone or rack in e should have. inZone is the number of
+// copies in e.Zone.
+//
+// The last argument is true if that zone or rack has every copy. An even spread is then computed over at
+// least two zones or racks, even if only one can take copies now.
 func (counts *domainCounts) copiesAllowed(s *Spec, e Exposure, inZone int, all bool) int {
 	domainsMin := 1
 	if all {
@@ -252,7 +256,7 @@ func (counts *domainCounts) copiesAllowed(s *Spec, e Exposure, inZone int, all b
 	case s.Spread == SpreadNone:
 		return s.Desired
 	case zone:
-		return even(s.Desired, max(counts.openZones, domainsMin))
+		return even(s.Desired, max(counts.usableZones, domainsMin))
 	}
-	return even(inZone, max(counts.openRacks[e.Zone], domainsMin))
+	return even(inZone, max(counts.usableRacks[e.Zone], domainsMin))
 }

@@ -5,18 +5,18 @@ import (
 	"strings"
 )
 
-// relation is the operator of an expression.
-type relation byte
+// exprOperator is the operator of an expression.
+type exprOperator byte
 
 const (
-	present relation = iota
-	absent
-	equal
-	unequal
-	below
-	above
-	atMost
-	atLeast
+	opPresent exprOperator = iota
+	opAbsent
+	opEqual
+	opNotEqual
+	opLess
+	opGreater
+	opLessOrEqual
+	opGreaterOrEqual
 )
 
 // CheckExpression returns an error unless expr is a valid expression over nodes: "key"
@@ -29,44 +29,44 @@ func CheckExpression(expr string) error {
 	if err := checkKey("label key", key); err != nil {
 		return fmt.Errorf("expression %.80q: %w", expr, err)
 	}
-	if strings.Contains(value, "!=") || rel == equal && value != "" && strings.IndexByte("<>", value[0]) >= 0 {
+	if strings.Contains(value, "!=") || rel == opEqual && value != "" && strings.IndexByte("<>", value[0]) >= 0 {
 		return fmt.Errorf("expression %.80q: it has two relations; write key>=8 or key!=value, and give each as an expression of its own", expr)
 	}
-	if _, ok := parseNumber(value); rel >= below && !ok {
+	if _, ok := parseNumber(value); rel >= opLess && !ok {
 		return fmt.Errorf("expression %.80q: %.80q is not a number; compare with one such as 8, 0.5 or 16GiB", expr, value)
 	}
 	return CheckText("expression on "+key, value)
 }
 
 // splitExpression splits expr into key, operator and value.
-func splitExpression(expr string) (key string, rel relation, value string) {
+func splitExpression(expr string) (key string, rel exprOperator, value string) {
 	if k, ok := strings.CutPrefix(expr, "!"); ok {
-		return k, absent, ""
+		return k, opAbsent, ""
 	}
 	i := 0
 	for i < len(expr) && expr[i] != '=' && expr[i] != '!' && expr[i] != '<' && expr[i] != '>' {
 		i++
 	}
 	if i == len(expr) {
-		return expr, present, ""
+		return expr, opPresent, ""
 	}
 	key, value = expr[:i], expr[i+1:]
 	after, orEqual := strings.CutPrefix(value, "=")
 	switch expr[i] {
 	case '=':
-		return key, equal, value
+		return key, opEqual, value
 	case '!':
 		if !orEqual {
-			return expr, present, "" // not a valid key, so CheckExpression refuses it
+			return expr, opPresent, "" // not a valid key, so CheckExpression refuses it
 		}
-		return key, unequal, after
+		return key, opNotEqual, after
 	case '<':
-		rel = below
+		rel = opLess
 	default:
-		rel = above
+		rel = opGreater
 	}
 	if orEqual {
-		return key, rel + (atMost - below), after
+		return key, rel + (opLessOrEqual - opLess), after
 	}
 	return key, rel, value
 }
@@ -76,29 +76,29 @@ func splitExpression(expr string) (key string, rel relation, value string) {
 // spelling. A label or text equals only the same text, but <, <=, > and >= read it as a number.
 func (n *Node) Matches(expr string) bool {
 	key, rel, want := splitExpression(expr)
-	got, ok := n.lookup(key)
+	got, ok := n.lookupExprKey(key)
 	switch rel {
-	case present:
+	case opPresent:
 		return ok
-	case absent:
+	case opAbsent:
 		return !ok
-	case equal:
+	case opEqual:
 		return ok && got.hasValue(want)
-	case unequal:
+	case opNotEqual:
 		return !ok || !got.hasValue(want)
-	case below, above, atMost, atLeast: // handled below
+	case opLess, opGreater, opLessOrEqual, opGreaterOrEqual: // handled below
 	}
 	limit, isLimit := parseNumber(want)
-	x, isNumber := got.number()
+	x, isNumber := got.asNumber()
 	if !isLimit || !isNumber { // a missing key is not a number
 		return false
 	}
 	switch rel {
-	case below:
+	case opLess:
 		return x < limit
-	case above:
+	case opGreater:
 		return x > limit
-	case atMost:
+	case opLessOrEqual:
 		return x <= limit
 	default:
 		return x >= limit
@@ -114,8 +114,8 @@ func (c *Capability) hasValue(value string) bool {
 	return ok && n == c.Number || c.Text != "" && c.Text == value
 }
 
-// lookup returns the value of an expression's key.
-func (n *Node) lookup(key string) (Capability, bool) {
+// lookupExprKey returns the value of an expression's key.
+func (n *Node) lookupExprKey(key string) (Capability, bool) {
 	switch key {
 	case "zone":
 		return Capability{Text: n.Zone}, n.Zone != ""

@@ -6,8 +6,9 @@ import (
 	"github.com/holdfast-cluster/holdfast/internal/text/units"
 )
 
-// HalfLife is the half-life of the slow average of measured loads: a duration up to [DurationMax], or
-// [NoAverage]. Zero means 40 minutes in the state, and "as before" in a change of the configuration.
+// HalfLife is the half-life of the moving average of measured loads: a duration up to [DurationMax], or
+// [NoAverage]. In the state, zero means the default of 40 minutes. In a configuration update, zero keeps
+// the current value.
 type HalfLife time.Duration
 
 // NoAverage turns averaging off: copies are placed by the latest committed loads, as owners are.
@@ -15,7 +16,7 @@ const NoAverage HalfLife = -1
 
 const halfLifeDefault = HalfLife(40 * time.Minute)
 
-// ParseHalfLife reads a half-life as users write it: 0 turns the slow average off.
+// ParseHalfLife reads a half-life as users write it: 0 turns the moving average off.
 func ParseHalfLife(text string) (HalfLife, error) {
 	d, err := units.ParseDuration(text)
 	switch {
@@ -27,7 +28,7 @@ func ParseHalfLife(text string) (HalfLife, error) {
 	return HalfLife(d), checkHalfLife(d)
 }
 
-// Duration returns the half-life, or 0 if the slow average is off.
+// Duration returns the half-life, or 0 if the moving average is off.
 func (h HalfLife) Duration() time.Duration {
 	if h == 0 {
 		h = halfLifeDefault

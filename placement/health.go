@@ -11,7 +11,7 @@ type Health string
 // Health values, worst first.
 const (
 	HealthUnavailable Health = "unavailable" // no live copy
-	HealthQuarantined Health = "quarantined" // its targets failed repeatedly
+	HealthQuarantined Health = "quarantined" // copying the chain has failed on several nodes in a row
 	HealthUnplaceable Health = "unplaceable" // copies are missing and no node may take one, although enough nodes are eligible
 	HealthUnder       Health = "under"       // fewer live copies than desired
 	HealthOver        Health = "over"        // more live copies than desired
@@ -46,9 +46,8 @@ func (v *View) CopyHealth(c *Chain) Health {
 	return HealthUnder
 }
 
-// Hopeless reports whether no node may get a copy of c, now or after a backoff, although at
-// least desired nodes are eligible. (With fewer eligible nodes the chain is merely under.)
-// It looks at every node.
+// Hopeless reports whether the cluster has enough eligible nodes for the chain, yet none of them can take
+// another copy. A node that only waits for a backoff counts as able to. Hopeless looks at every node.
 func (v *View) Hopeless(c *Chain) bool {
 	eligible, found := 0, false
 	v.Nodes.Ascend("", func(id NodeID, n *Node) bool {
@@ -62,10 +61,10 @@ func (v *View) Hopeless(c *Chain) bool {
 	return !found && eligible >= c.Spec.Desired
 }
 
-// repairBlocker returns why node may not get a copy that c lacks.
+// repairBlocker returns why the node cannot be the target of a repair of the chain.
 func (v *View) repairBlocker(c *Chain, node NodeID, n *Node) blocker {
-	b := v.blocker(c, node, n)
-	if b.code == Accepted || b.code == Cooling || b.code == OverCapacity { // isolation wins over temporary obstacles
+	b := v.targetBlocker(c, node, n)
+	if b.code == Accepted || b.code == Cooling || b.code == OverCapacity { // report isolation before temporary obstacles
 		return cmp.Or(v.isolationBlocker(c, "", n), b)
 	}
 	return b

@@ -41,8 +41,8 @@ func ParseNodeID(s string) (NodeID, error) {
 // incarnations are values of this counter, so none repeats within a lineage.
 type Revision uint64
 
-// Generation is the revision at which a chain's spec, or the configuration, last changed.
-// If-Match compares it.
+// Generation is the revision at which a chain's spec, or the configuration, last changed. Conditional
+// writes of the API (If-Match) check it.
 type Generation uint64
 
 // Epoch identifies one assignment of a chain to a node. A report with another epoch changes
@@ -52,8 +52,8 @@ type Epoch uint64
 // MoveID identifies a move.
 type MoveID uint64
 
-// Incarnation identifies one run of a node's process. Apply issues it when the process
-// announces itself (docs/internals/rules.md#s2).
+// Incarnation identifies one run of a node's process. The state machine issues it when the process
+// registers (docs/internals/rules.md#s2).
 type Incarnation uint64
 
 // Time is cluster time: nanoseconds since the cluster was bootstrapped, advanced only by the leader

@@ -14,14 +14,13 @@ func NextInstance(instance string) string {
 	return fmt.Sprintf("%x-%x-%x-%x-%x", id[:4], id[4:6], id[6:8], id[8:10], id[10:16])
 }
 
-// resetsMax is how often a directory may have been reset since its node was last a member,
-// and still be recognized.
-const resetsMax = 16
+// dataDirResetsMax is how many successive resets of a data directory [WasInstance] can trace.
+const dataDirResetsMax = 16
 
-// WasInstance reports whether the data directory instance had the id old before it was
-// reset.
+// WasInstance reports whether the first instance id results from the second by resets of the same data
+// directory; see [NextInstance].
 func WasInstance(instance, old string) bool {
-	for range resetsMax {
+	for range dataDirResetsMax {
 		if old = NextInstance(old); old == instance {
 			return true
 		}

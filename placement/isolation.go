@@ -11,12 +11,12 @@ const (
 	IsolateRack Isolation = "rack" // at most one copy in a rack
 )
 
-// SharesRack reports whether two nodes are in the same rack. Racks of different zones differ, even
-// if their names do not. Nodes of one zone that name no rack may be in the same one.
+// SharesRack reports whether two nodes have the same zone and rack. Two nodes of one zone that declare no
+// rack count as sharing one.
 func (n *Node) SharesRack(other *Node) bool { return n.Zone == other.Zone && n.Rack == other.Rack }
 
-// sameDomain reports whether two nodes share a rack, if the spec isolates racks, or otherwise a zone.
-func (s *Spec) sameDomain(a, b *Node) bool {
+// inSameFailureDomain reports whether two nodes share a rack, if the spec isolates racks, or otherwise a zone.
+func (s *Spec) inSameFailureDomain(a, b *Node) bool {
 	return a.Zone == b.Zone && (s.Isolate != IsolateRack || a.Rack == b.Rack)
 }
 
@@ -28,8 +28,8 @@ func (s *Spec) copiesPerDomain() int {
 	return cmp.Or(s.MaxPerZone, 1)
 }
 
-// Stays reports whether h is a copy that c keeps: it is not lost, not dropping, and not the victim
-// of an open move. A copy that is being made counts.
+// Stays reports whether the holder will keep its copy: the copy is not lost, not dropping, and not the
+// victim of an open move. It may still be pulling.
 func (c *Chain) Stays(h *Holder) bool {
 	if h.Lost || h.Phase == Dropping {
 		return false
@@ -47,13 +47,13 @@ func (v *View) MayIsolate(c *Chain, from, to NodeID) Verdict {
 	return Verdict{}
 }
 
-// Isolated reports whether [View.MayIsolate] accepts. It does not allocate.
+// Isolated is [View.MayIsolate] with a boolean result. It does not allocate.
 func (v *View) Isolated(c *Chain, from NodeID, to *Node) bool {
 	return v.isolationBlocker(c, from, to).code == Accepted
 }
 
-// isolationBlocker returns why the isolation of c forbids a copy on n, which may be nil. Nodes without a
-// zone count as one zone, since nothing says that they fail separately.
+// isolationBlocker returns why the chain's [Isolation] forbids a copy on node n, which may be nil. Nodes
+// without a zone count as one zone, because they might all fail together.
 func (v *View) isolationBlocker(c *Chain, from NodeID, n *Node) blocker {
 	if c.Spec.Isolate == "" || n == nil {
 		return blocker{}
@@ -64,7 +64,7 @@ func (v *View) isolationBlocker(c *Chain, from NodeID, n *Node) blocker {
 		if h.Node == from || h.Node == n.ID || !c.Stays(h) {
 			continue
 		}
-		if o := v.Node(h.Node); o != nil && c.Spec.sameDomain(o, n) {
+		if o := v.Node(h.Node); o != nil && c.Spec.inSameFailureDomain(o, n) {
 			left--
 		}
 	}

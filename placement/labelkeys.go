@@ -35,8 +35,8 @@ func checkKey(what, key string) error {
 	return nil
 }
 
-// PrefixedKey returns the first key with a prefix in the labels and expressions of s, or "". A spec
-// that has one needs [QuotaLevel].
+// PrefixedKey returns the first key of the form prefix/name in the spec's labels and expressions, or "".
+// Such keys need the feature level [QuotaLevel].
 func (s *Spec) PrefixedKey() string {
 	if i := slices.IndexFunc(s.Labels, func(l Label) bool { return strings.Contains(l.Key, "/") }); i >= 0 {
 		return s.Labels[i].Key

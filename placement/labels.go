@@ -60,7 +60,8 @@ func CheckText(what, s string) error {
 	return nil
 }
 
-// sortedKeys is the only function in the pure packages that ranges over a map.
+// sortedKeys returns the keys of m in order. Use it instead of ranging over a map, whose random order could
+// give different results on different nodes.
 func sortedKeys[K cmp.Ordered, V any](m map[K]V) []K {
 	keys := make([]K, 0, len(m))
 	for k := range m {

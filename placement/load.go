@@ -2,9 +2,9 @@ package placement
 
 import "math"
 
-// Load is the measured load of a chain, as committed. It is what one copy causes on its
-// node: requests, CPU, bytes, whatever the service counts, in thousandths. If the chain has
-// an owner, Value is what the owner causes, and the other copies count a tenth.
+// Load is the committed measurement of the load that one copy of a chain causes. The service chooses the
+// unit, such as requests or CPU, and Value is in thousandths of that unit. For a chain with an owner, Value
+// is the owner's load, and each other copy counts as a tenth of Value.
 type Load struct {
 	Value int64
 	Owner NodeID // the node whose entry in Loads.Nodes includes the owner's load
@@ -22,7 +22,7 @@ func LoadOf(value float64) (load int64, ok bool) {
 	return int64(math.Round(value * 1000)), true
 }
 
-// On returns the load that a copy of c causes on node, which need not hold one.
+// On returns the load that a copy of the chain causes, or would cause, on the node.
 func (l Load) On(c *Chain, node NodeID) int64 {
 	if c.Spec.Owned && (node == "" || node != l.Owner) {
 		return l.Value / 10
@@ -30,7 +30,8 @@ func (l Load) On(c *Chain, node NodeID) int64 {
 	return l.Value
 }
 
-// LoadTotal adds up measured chains or copies: their loads, and their declared weights.
+// LoadTotal is the sum of the measured loads, and the sum of the declared weights, of some chains or
+// copies.
 type LoadTotal struct{ Load, Weight int64 }
 
 // Add returns the sum of two totals.
@@ -41,12 +42,12 @@ func (t LoadTotal) Neg() LoadTotal { return LoadTotal{-t.Load, -t.Weight} }
 
 // Loads are the measured loads of a state. The zero value has none.
 type Loads struct {
-	Chains Table[ChainID, Load]     // nil = no chain with copies is measured
+	Chains Table[ChainID, Load]     // the measured chains outside pools; nil = none
 	Nodes  Table[NodeID, LoadTotal] // totals of the measured copies on each node
 	Total  LoadTotal                // total of the measured chains, each counted once
-	// Unit is the measured load that equals a declared weight of 1. It tracks the mean load per weight of the
-	// measured chains, but only in steps of a quarter, because each change of Unit changes the weight of every
-	// measured chain.
+	// Unit is the measured load that equals a chain weight of 1. It follows the mean load per weight of the
+	// measured chains. A change of Unit reweighs every measured chain, so Unit changes only in steps of a
+	// quarter.
 	Unit int64
 	// Pooled has the measured chains of pools, which count in none of the above. nil = none.
 	Pooled Table[ChainID, Load]
@@ -89,8 +90,8 @@ func (l *Loads) OwnerWeight(load Load) int64 {
 // Weight returns the total weight of the copies on a node, in millionths.
 func (v *View) Weight(node NodeID) int64 { return v.Usage(node).Weight + v.Loads.Excess(node) }
 
-// Excess returns by how much the measured copies on a node weigh more than declared, in
-// millionths.
+// Excess returns the measured weight of a node's copies minus their declared weight, in millionths. Copies
+// without a measurement do not count.
 func (l *Loads) Excess(node NodeID) int64 {
 	if l.Chains == nil {
 		return 0

@@ -10,7 +10,7 @@ import (
 type Absence struct {
 	Until  Time // the deadline; afterwards, the node is treated like any other unreachable node
 	Reason string
-	Gone   bool // the node has been away: the absence ends as soon as it is back and has confirmed its copies
+	Gone   bool // the node has gone down; maintenance ends once it is back and has confirmed its copies
 }
 
 // Absent reports whether n is in maintenance. n may be nil.
@@ -33,14 +33,14 @@ type StopCheck struct {
 	Blockers   []StopBlocker
 	Blocked    int           // number of all blockers; 0 = the node may be stopped
 	ReadOnly   []StopBlocker // chains that cannot take uploads while the node is down; they do not block the stop
-	ReadOnlys  int           // number of such chains, including those that ReadOnly omits
-	VotersLeft int           // voters that are alive and not in maintenance, without the node
+	ReadOnlys  int           // total number of chains that cannot take uploads; ReadOnly lists only the first
+	VotersLeft int           // how many other voters are alive and not in maintenance
 }
 
 // OK reports whether the node may be stopped.
 func (s *StopCheck) OK() bool { return s.Blocked == 0 }
 
-func (s *StopCheck) block(chain ChainID, why Verdict) {
+func (s *StopCheck) addBlocker(chain ChainID, why Verdict) {
 	s.Blocked++
 	if len(s.Blockers) < StopBlockersMax {
 		s.Blockers = append(s.Blockers, StopBlocker{why.Code, chain, why.Detail})
@@ -63,13 +63,14 @@ func (v *View) CanStop(node NodeID, voters []NodeID) StopCheck {
 	var s StopCheck
 	n := v.Node(node)
 	if n == nil {
-		s.block("", Refuse(UnknownNode, "node %s is not a member", node))
+		s.addBlocker("", Refuse(UnknownNode, "node %s is not a member", node))
 		return s
 	}
 	s.checkVoters(v, node, voters)
 	v.Nodes.Ascend("", func(id NodeID, other *Node) bool {
 		if id != node && other.Absent() && (other.Zone != n.Zone || n.Zone == "") {
-			s.block("", Refuse(OtherZone, "node %s is in maintenance; only nodes of the same zone may be at the same time", id))
+			s.addBlocker("", Refuse(OtherZone,
+				"node %s is in maintenance; only nodes of the same zone may be at the same time", id))
 		}
 		return true
 	})
@@ -103,10 +104,11 @@ func (v *View) CanStopService(node NodeID, voters []NodeID, down ServiceDown) St
 		}
 		switch {
 		case !slices.ContainsFunc(c.Holders, takesOver):
-			s.block(id, Refuse(NoOwner, "chain %s would have no owner: no other node with a live copy runs a service", id))
+			s.addBlocker(id, Refuse(NoOwner, "chain %s would have no owner: no other node with a live copy runs a service", id))
 		case !failsHealthCheck(node) &&
 			!slices.ContainsFunc(c.Holders, func(h Holder) bool { return takesOver(h) && !failsHealthCheck(h.Node) }):
-			s.block(id, Refuse(NoOwner, "chain %s would have no working owner: the other services with a live copy fail their health check", id))
+			s.addBlocker(id, Refuse(NoOwner,
+				"chain %s would have no working owner: the other services with a live copy fail their health check", id))
 		}
 	})
 	return s
@@ -153,7 +155,8 @@ func (s *StopCheck) checkVoters(v *View, node NodeID, voters []NodeID) {
 		}
 	}
 	if need := len(voters)/2 + 1; isVoter && s.VotersLeft < need {
-		s.block("", Refuse(NoQuorum, "%d of %d voters would be left, and %d are needed to change anything", s.VotersLeft, len(voters), need))
+		s.addBlocker("", Refuse(NoQuorum, "%d of %d voters would be left, and %d are needed to change anything",
+			s.VotersLeft, len(voters), need))
 	}
 }
 
@@ -166,11 +169,12 @@ func (s *StopCheck) checkChain(v *View, c *Chain, h *Holder) {
 	left, floor := v.liveCountWithout(c, h.Node), c.StopFloor()
 	switch {
 	case left == 0 && c.Spec.Desired == 1:
-		s.block(c.ID, Refuse(LastCopy, "chain %s would be unreadable: its only copy is here", c.ID))
+		s.addBlocker(c.ID, Refuse(LastCopy, "chain %s would be unreadable: its only copy is here", c.ID))
 	case left == 0:
-		s.block(c.ID, Refuse(LastCopy, "chain %s would be unreadable: no other copy is live", c.ID))
+		s.addBlocker(c.ID, Refuse(LastCopy, "chain %s would be unreadable: no other copy is live", c.ID))
 	case left < floor:
-		s.block(c.ID, Refuse(BelowMinReady, "chain %s would have only %d of the %d live copies that it needs", c.ID, left, floor))
+		s.addBlocker(c.ID, Refuse(BelowMinReady,
+			"chain %s would have only %d of the %d live copies that it needs", c.ID, left, floor))
 	case c.Content != nil && left < v.Config.WriteCopiesFor(c.Spec):
 		s.ReadOnlys++
 		if len(s.ReadOnly) < StopBlockersMax {

@@ -10,8 +10,8 @@ import (
 // while it plans, against a view that may be outdated by the time the decision commits. The state machine
 // checks it again when it applies the decision, and refuses a decision that breaks the rule.
 
-// HasRoom reports whether c may get one more copy, given the numbers of live and pulling
-// copies. A chain may have one more than desired (docs/internals/rules.md#s7).
+// HasRoom reports whether the chain may get another copy, given its numbers of live and pulling copies. The
+// limit is Spec.Desired plus one, for the target of a move (docs/internals/rules.md#s7).
 func (c *Chain) HasRoom(live, pulling int) bool { return live+pulling <= c.Spec.Desired }
 
 // HasSource reports whether a new copy has somewhere to get its data, given the number of live copies. The
@@ -52,8 +52,9 @@ func (n *Node) Draining() bool {
 	return n != nil && (n.Eligibility == Draining || n.Eligibility == Maintenance)
 }
 
-// RepairPaused reports whether a repair pause applies to c. It does not if c has exactly
-// one live copy, or never had any (docs/internals/rules.md#s12).
+// RepairPaused reports whether the cluster's [RepairPause] holds back repairs of the chain. Two kinds of
+// chain are exempt: those with exactly one live copy, and those that never had a ready copy
+// (docs/internals/rules.md#s12).
 func (v *View) RepairPaused(c *Chain, live int) bool {
 	return v.RepairPause != nil && c.EverReady && live != 1
 }
@@ -71,8 +72,8 @@ func (v *View) Guarded() Verdict {
 	return Refuse(RestoreGuard, "a restore waits for the inventory of %d nodes, the first is %s", len(v.RestoreGuard), v.RestoreGuard[0])
 }
 
-// MayAssign checks a decision to assign a missing copy of c to a node: a repair, a chain's
-// first copy, or the refill of an evict-first move.
+// MayAssign checks a decision to assign a missing copy of c to a node: a repair, a chain's first copy, or
+// the new copy of an evict-first move (its "refill").
 func (v *View) MayAssign(c *Chain, d *Decision) Verdict {
 	refill := c.MoveByID(d.Move)
 	if d.Move != 0 && (refill == nil || !refill.AwaitsTarget()) {
@@ -109,10 +110,11 @@ func (v *View) ReadyAtOnce(c *Chain, node NodeID) bool {
 	return v.Node(node).EmptyReady()
 }
 
-// Occupied reports whether the node may get no copy of the chain because it has foreign data under the same id
-// (see [Chain].Foreign). The built-in store can keep that data beside a new copy, so such a node is occupied
-// only until the chain has had a ready copy. Until then, the chain may still adopt the data
-// (docs/internals/rules.md#s38).
+// Occupied reports whether a foreign copy on the node (see [Chain].Foreign) keeps the node from getting a
+// new copy of the chain (docs/internals/rules.md#s38).
+//
+// The built-in store can keep both copies. There, the foreign copy is an obstacle only while the chain may
+// still adopt it, which is until the chain has had a ready copy.
 func (v *View) Occupied(c *Chain, n *Node) bool {
 	if slices.Contains(c.LastResort, n.ID) && v.LiveCount(c) > 0 {
 		return false // only the scheduler knows whether another node is suitable
@@ -121,7 +123,8 @@ func (v *View) Occupied(c *Chain, n *Node) bool {
 	return slices.Contains(c.Foreign, n.ID) && !canKeepBoth
 }
 
-// EmptyReady reports whether n needs no task for a copy without content. n may be nil.
+// EmptyReady reports whether a copy without content is ready on this node as soon as it is assigned, as
+// with the built-in store. n may be nil.
 func (n *Node) EmptyReady() bool {
 	if n == nil {
 		return false
@@ -130,8 +133,8 @@ func (n *Node) EmptyReady() bool {
 	return empty.Text == "ready"
 }
 
-// HasRunner reports whether n has neither the built-in store nor an adapter. Its copies may have data although
-// their chain has no content. n may be nil.
+// HasRunner reports whether a custom runner manages the node's copies, instead of the built-in store or an
+// adapter. Such copies may hold data even if their chain has no content. n may be nil.
 func (n *Node) HasRunner() bool { return n != nil && !n.EmptyReady() && !n.HasAdapter() }
 
 // lacksContent reports whether the chain has no uploaded content. Its copies in the built-in store are then
@@ -154,8 +157,8 @@ func (v *View) hasDataInRunner(c *Chain) bool {
 // New copies of small contents are exempt from the move budgets. These limits for each node apply instead.
 const (
 	smallCopyBytesMax = 1 << 20  // maximum size in bytes
-	smallBytesMax     = 64 << 20 // maximum bytes being copied to one node
-	smallCountMax     = 256      // maximum copies being copied to one node
+	smallPullBytesMax = 64 << 20 // maximum bytes being copied to one node
+	smallPullsMax     = 256      // maximum copies being copied to one node
 )
 
 // IsSmall reports whether the chain has content, and that content is at most 1 MiB.
@@ -164,10 +167,11 @@ func (v *View) IsSmall(c *Chain) bool {
 		c.Content != nil && c.Content.SHA256 != "" && c.Content.Size <= smallCopyBytesMax
 }
 
-// TakesSmall reports whether node may get another small copy.
+// TakesSmall reports whether the node is below its limits for concurrent pulls of small copies (see
+// [View.IsSmall]).
 func (v *View) TakesSmall(node NodeID) bool {
 	u := v.Usage(node)
-	return u.Pulling < smallCountMax && u.ReservedBytes < smallBytesMax
+	return u.Pulling < smallPullsMax && u.ReservedBytes < smallPullBytesMax
 }
 
 // OutsideBudgets reports whether a new copy of the chain on the node is exempt from the move budgets, because
@@ -190,8 +194,9 @@ func (v *View) RepairBudget(c *Chain, node NodeID) Verdict {
 	return v.Budget(CauseRepair, "", node)
 }
 
-// Supplied reports whether a client is bringing back the content of c, which has no live copy, as in the restore of
-// a backup. A freeze does not keep such a chain from getting holders (docs/internals/rules.md#s12).
+// Supplied reports whether the chain has no live copy, and a client is about to upload its content again,
+// as in the restore of a backup. Such a chain gets holders even during a freeze
+// (docs/internals/rules.md#s12).
 func (v *View) Supplied(c *Chain) bool {
 	return v.FeatureLevel >= feature.Steady && c.AwaitsContent && c.Content != nil && v.LiveCount(c) == 0
 }

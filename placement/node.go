@@ -56,7 +56,7 @@ type Node struct {
 	Role              Role
 	State             NodeState
 	Since             Time // when State last changed
-	Unreachable       Time // since when it has not been alive, or its maintenance ended without it; a change of leader does not reset it (docs/internals/rules.md#s13)
+	Unreachable       Time // when it went down or overran maintenance; survives failover (docs/internals/rules.md#s13)
 	Eligibility       Eligibility
 	DrainDeadline     Time
 	Drain             Drain    // set while the node is draining, drained or drain-failed; since feature level 3
@@ -66,12 +66,12 @@ type Node struct {
 	// FailedPulls are the chains whose pulls to this node have failed since its last
 	// successful one. The slice is immutable.
 	FailedPulls []ChainID
-	// Listed is the lowest revision that an inventory must have to be trusted about copies for which the state has
-	// no holder. An older inventory may lack new copies, or contain dropped ones.
+	// Listed is the revision from which the node's inventories are trusted about unlisted copies. An older
+	// inventory may lack new copies, or contain dropped ones.
 	Listed Revision
-	// Surveyed is the revision at which the node began its last complete inventory. It is kept for the
-	// built-in store from feature level 6 on. A runner has it from level 12 on, but only for its first inventory
-	// after a restore or recovery, and from level 13 on also for its first after joining.
+	// Surveyed is the revision at which the node began its last complete inventory. For the built-in store, it
+	// is recorded from feature level 6 on. For a custom runner, only the first inventory is recorded: after a
+	// restore or recovery (from level 12 on), and after joining (from level 13 on).
 	Surveyed      Revision
 	Zone          string
 	Labels        Labels
@@ -79,7 +79,7 @@ type Node struct {
 	Capabilities  Capabilities // as announced by the node
 	CapacityBytes int64        // bytes available for content; 0 = unknown, unlimited
 	Weight        Score        // 0 to 1; scales the node's scores, relative to the largest node weight
-	NoSpace       bool         // its disk reserve is reached, so it gets no copies
+	NoSpace       bool         // free disk space is down to the reserve, so the node gets no new copies
 	Version       string
 	FeatureLevel  int // highest feature level that its build supports (docs/internals/rules.md#s19)
 
@@ -93,23 +93,24 @@ type Node struct {
 	NonVoter   bool        // it must never vote
 
 	// The following fields are set from feature level 13 on.
-	PullRate    int64 // bytes per second of its last large copies; 0 = unknown
-	CrawlsUntil Time  // until then, new copies prefer other nodes, because this node pulled much too slowly
+	PullRate    int64 // how fast the node pulled its last large copies, in bytes per second; 0 = unknown
+	CrawlsUntil Time  // the node pulled much too slowly, so new copies avoid it until this time
 	Relief      Relief
 	Arrivals    []Arrival // copies that recently came from overloaded nodes, oldest first; immutable
 
-	Intake Relief // the last batch of chains that the node took from nodes with a low score; since feature level 14
+	Intake Relief // the last round of chains received from nodes with a low score; since feature level 14
 }
 
-// Drain is what a node had when its drain began. The progress of a drain is relative to it.
+// Drain records a node's copies and bytes at the start of a drain, so that the drain's progress can be
+// computed.
 type Drain struct {
 	Began  Time
 	Copies int
 	Bytes  int64
 }
 
-// Usage is the total of a node's assignments. It is derived from the chains, so the
-// scheduler and Apply use the same exact numbers.
+// Usage is the totals of a node's copies and moves. It is derived from the chains, so the scheduler and the
+// state machine use the same exact numbers.
 type Usage struct {
 	Pulling  int
 	Ready    int
@@ -118,8 +119,8 @@ type Usage struct {
 	Weight        int64 // total weight of pulling and ready copies, in millionths
 	UsedBytes     int64 // bytes of ready and dropping copies
 	ReservedBytes int64 // bytes that pulling copies will take
-	MovesIn       int   // open moves with a victim to this node
-	MovesOut      int   // open moves with a victim from this node
+	MovesIn       int   // open moves to this node, except repairs
+	MovesOut      int   // open moves away from this node
 	RepairsIn     int   // open repairs to this node
 
 	Unconfirmed int // copies that wait for the node's inventory (docs/internals/rules.md#s2)

@@ -9,10 +9,9 @@ import (
 // it, so storage that refuses smaller tokens refuses late writes of earlier owners.
 type Token = uint64
 
-// Owner is the ownership of one chain: the process that may act alone for it
-// (docs/concepts/ownership.md). Every chain with Spec.Owned has one, if only a vacant one. A chain that
-// is deleted keeps its Owner until the process has given the chain back. An Owner is
-// immutable.
+// Owner is the ownership of one chain: the process that may act alone for it (docs/concepts/ownership.md).
+// Every chain with Spec.Owned has this record, even while it is vacant. A chain that is deleted keeps its
+// Owner until the process has given the chain back. An Owner is immutable.
 type Owner struct {
 	Chain       ChainID
 	Node        NodeID      // "" = vacant
@@ -28,12 +27,13 @@ type Owner struct {
 	// These are only for the chains of pools; since feature level 10.
 	Pool    PoolID // the owning worker's pool or, while the chain is vacant, the chain's pool
 	Revoked bool   // the worker did not yield in time, so the chain was removed from its assignments
-	Moved   bool   // a worker has handed the chain over: its cooldown runs from Since
-	// Suspicion is nil unless the chain's owner has crashed; since feature level 12.
+	Moved   bool   // the chain came by a hand-over between workers, so its cooldown began at the time Since
+	// Suspicion is the evidence that the chain crashes its workers. It is nil unless an owner of the chain has
+	// crashed. Since feature level 12.
 	Suspicion *Suspicion
 
-	// Replication is set only for databases. For a database, To stays set after the ownership has ended. Since
-	// feature level 11.
+	// Replication is set only for databases. A database also keeps its intended successor (the field To) while
+	// it is vacant. Since feature level 11.
 	Replication *Replication
 }
 
@@ -55,8 +55,8 @@ func (o *Owner) MayWrite(token Token) Verdict {
 	return Refuse(StaleToken, "token %d does not own chain %s: node %s does, with token %d", token, o.Chain, o.Node, o.Token)
 }
 
-// BackedOff returns the failures of a node that gave the chain up a while ago, or nil. o may
-// be nil.
+// BackedOff returns the node's backoff if the node gave up the chain and the backoff has not expired.
+// Otherwise it returns nil. o may be nil.
 func (o *Owner) BackedOff(node NodeID, now Time) *Backoff {
 	if o == nil {
 		return nil
@@ -91,7 +91,8 @@ const (
 	YieldDeleted  YieldCause = "chain-gone" // the chain was deleted
 	YieldReverted YieldCause = "reverted"   // the chain's content was replaced by another version
 	YieldRestored YieldCause = "restored"   // the members of a database may be outdated; since feature level 11
-	// YieldConstraint says that a worker has more than its maximum, or lacks what the chain requires; feature level 12.
+	// YieldConstraint says that a worker owns too many chains, or lacks what the chain requires. Since feature
+	// level 12.
 	YieldConstraint YieldCause = "constraint"
 )
 
@@ -103,22 +104,22 @@ type Lease struct {
 	Superseded Time // when a newer process of the node was announced; Never = it is the newest
 }
 
-// LeaseHeartbeats is the least duration of a lease in raft heartbeats, so that a change of
-// leader does not outlast it.
+// LeaseHeartbeats is the minimum length of a lease, in heartbeat timeouts. It lets leases outlast a change
+// of leader.
 const LeaseHeartbeats = 6
 
-// While the servers are overloaded, leases are stretched: they last stretchFactor times as long, but at most
-// stretchMax longer (docs/internals/rules.md#w20).
+// While the servers are overloaded, leases are stretched: they last leaseStretchFactor times as long, but
+// at most leaseStretchMax longer (docs/internals/rules.md#w20).
 const (
-	stretchFactor = 3
-	stretchMax    = 10 * time.Second
+	leaseStretchFactor = 3
+	leaseStretchMax    = 10 * time.Second
 )
 
 // LeaseTTL returns how long a lease lasts after its last renewal.
 func (v *View) LeaseTTL() time.Duration {
 	ttl := v.Config.LeaseTTL
 	if v.LeasesStretched {
-		ttl = min(stretchFactor*ttl, ttl+stretchMax)
+		ttl = min(leaseStretchFactor*ttl, ttl+leaseStretchMax)
 	}
 	return max(ttl, LeaseHeartbeats*v.Heartbeat.Timeout)
 }
@@ -138,8 +139,8 @@ func (v *View) Owner(chain ChainID) *Owner {
 	return o
 }
 
-// OwnedOn returns the chains that processes of a node own. With node "", it returns those
-// without an owner that need one, or that still need to be cleaned up.
+// OwnedOn returns the chains that the node's processes own. For the node "", it returns the vacant chains:
+// those that wait for an owner, and those whose [Owner] record waits to be removed.
 func (v *View) OwnedOn(node NodeID) ChainSet {
 	if v.OwnedBy != nil {
 		if set, ok := v.OwnedBy.Get(node); ok {
@@ -185,8 +186,8 @@ func (n *Node) CanOwn() bool {
 	return owner.Text == "yes"
 }
 
-// ServiceDown reports whether the service of a node is not running now. Only the leader knows
-// this; it is not in the state. nil = all run.
+// ServiceDown reports whether a node's service is down. Only the leader knows this; it is not in the state.
+// A nil ServiceDown treats every service as running.
 type ServiceDown func(*Node) bool
 
 // On reports whether the service on n is not running.
@@ -215,8 +216,8 @@ func (v *View) MayOwn(c *Chain, node NodeID) Verdict {
 		return Refuse(NotHolder, "node %s has no live copy of chain %s", node, c.ID)
 	case !v.isMemberIfDatabase(c, node):
 		return Refuse(IneligibleTarget, "the copy of chain %s on node %s does not count yet", c.ID, node)
-	case v.wasInPool(c.ID):
-		return Refuse(RestoreGuard, whyPoolsHeld)
+	case v.isFormerPoolChain(c.ID):
+		return Refuse(RestoreGuard, oldLeasesMessage)
 	}
 	return Verdict{}
 }
@@ -248,13 +249,20 @@ func (v *View) Unable(c *Chain, from, to *Node) string {
 	return ""
 }
 
-// NextOwner returns the best node to own c besides the present owner, or nil. It prefers a
-// node that has not given the chain up lately, then one that keeps its copy, then one that is not
-// impaired, then one that takes new chains, then one whose [View.OwnerScore] reaches the floor, and then the one
-// that owns least for its weight. owned returns how much a node would own with c, or -1 if it cannot become an
-// owner now. No node owns a chain of a pool.
+// NextOwner returns the best node to own the chain, other than the present owner, or nil. It returns nil
+// for a chain of a pool. In order of priority, it prefers a node that:
+//
+//   - has not given the chain up lately,
+//   - is not leaving, and keeps its copy,
+//   - is not [Node.Impaired],
+//   - is eligible for new chains,
+//   - has a [View.OwnerScore] that reaches the score floor,
+//   - owns the least for its node weight.
+//
+// The callback returns how much a node would own with this chain, or -1 if the node cannot become an owner
+// now.
 func (v *View) NextOwner(c *Chain, owned func(*Node) int) *Node {
-	if v.wasInPool(c.ID) {
+	if v.isFormerPoolChain(c.ID) {
 		return nil
 	}
 	o := v.Owner(c.ID)
@@ -286,7 +294,7 @@ func (v *View) Successor(c *Chain, owned func(*Node) int) *Node {
 	if n == nil {
 		return nil
 	}
-	if rank := v.ownerRank(c, v.Owner(c.ID), n); rank.failures > 0 || rank.leaves {
+	if rank := v.ownerRank(c, v.Owner(c.ID), n); rank.timesGivenUp > 0 || rank.isLeaving {
 		return nil
 	}
 	return n
@@ -294,8 +302,8 @@ func (v *View) Successor(c *Chain, owned func(*Node) int) *Node {
 
 // ownerRank says how suitable a node is as the next owner of a chain.
 type ownerRank struct {
-	failures     int
-	leaves       bool // the node is leaving, or its copy of the chain is moving away
+	timesGivenUp int
+	isLeaving    bool // the node is leaving, or its copy of the chain is moving away
 	impaired     bool
 	ineligible   bool // the node gets no new chains
 	scorePenalty int  // 0 to 2; see View.lowScorePenalty
@@ -305,12 +313,12 @@ type ownerRank struct {
 func (v *View) ownerRank(c *Chain, o *Owner, n *Node) ownerRank {
 	m := c.Rebalance()
 	r := ownerRank{
-		leaves:     n.Leaving() || m != nil && m.From == n.ID,
+		isLeaving:  n.Leaving() || m != nil && m.From == n.ID,
 		impaired:   n.Impaired(),
 		ineligible: n.Eligibility != Eligible,
 	}
 	if b := o.BackedOff(n.ID, v.Now); b != nil {
-		r.failures = b.Failures
+		r.timesGivenUp = b.Failures
 	}
 	r.scorePenalty = v.lowScorePenalty(c, n)
 	return r
@@ -341,10 +349,10 @@ func (v *View) lowScorePenalty(c *Chain, n *Node) int {
 
 func (r ownerRank) isBetterThan(other ownerRank) bool {
 	switch {
-	case r.failures != other.failures:
-		return r.failures < other.failures
-	case r.leaves != other.leaves:
-		return other.leaves
+	case r.timesGivenUp != other.timesGivenUp:
+		return r.timesGivenUp < other.timesGivenUp
+	case r.isLeaving != other.isLeaving:
+		return other.isLeaving
 	case r.impaired != other.impaired:
 		return other.impaired
 	case r.ineligible != other.ineligible:
@@ -367,8 +375,8 @@ func (v *View) WhyVacant(c *Chain) string {
 	switch {
 	case c.Spec.Pool != "":
 		return v.whyVacantInPool(c)
-	case v.wasInPool(c.ID):
-		return whyPoolsHeld
+	case v.isFormerPoolChain(c.ID):
+		return oldLeasesMessage
 	}
 	live, able := 0, 0
 	gaveUp := ""
@@ -386,7 +394,7 @@ func (v *View) WhyVacant(c *Chain) string {
 		if b == nil {
 			return "a new owner is being chosen"
 		}
-		gaveUp = fmt.Sprintf("the service on node %s gave it up %s", n.ID, formatTimes(b.Failures))
+		gaveUp = fmt.Sprintf("the service on node %s gave it up %s", n.ID, formatRepeatCount(b.Failures))
 	}
 	switch {
 	case live == 0:
@@ -397,7 +405,7 @@ func (v *View) WhyVacant(c *Chain) string {
 	return gaveUp
 }
 
-func formatTimes(n int) string {
+func formatRepeatCount(n int) string {
 	if n == 1 {
 		return "once"
 	}

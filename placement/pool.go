@@ -29,7 +29,7 @@ type PoolID string
 
 // Limits of a pool.
 const (
-	PoolIDMax   = 40 // so that the name of a worker is no longer than that of a node
+	PoolIDMax   = 40 // short enough that a worker's POOL:ID fits within NodeIDMax
 	SlotsMax    = 250_000
 	KeyBytesMax = 512
 )
@@ -56,7 +56,7 @@ const (
 // of the pool may own any of them. A Pool is immutable.
 type Pool struct {
 	ID        PoolID
-	Slots     int  // keys are divided among this many chains; 0 = they are not
+	Slots     int  // the fixed number of chains to which keys are hashed; 0 = keys are not hashed to slots
 	OnDemand  bool // each key gets a chain at its first use
 	OnSilence Silence
 	ChainsMax int           // 0 = no limit
@@ -68,7 +68,7 @@ type Pool struct {
 	Brake      Brake
 
 	// The following fields are set from feature level 12 on.
-	Starting bool     // WorkersMin is set, and no chain has been granted since the pool was last without workers
+	Starting bool     // the pool waits for WorkersMin workers before its first grant; set again if all leave
 	Holds    *Holds   // nil = none
 	Crashes  *Crashes // nil = none
 
@@ -82,7 +82,8 @@ type Brake struct {
 	ChainsMax int  // the most chains that one worker may own while the brake is engaged
 }
 
-// BrakeTime is how long a brake lasts, and within which time workers must fall silent to engage it.
+// BrakeTime is how long a [Brake] lasts. It is also the window in which lost workers are counted to engage
+// the brake.
 const BrakeTime = time.Minute
 
 // Engaged reports whether the brake applies at time now.
@@ -121,7 +122,7 @@ func (v *View) Pool(id PoolID) *Pool {
 	return p
 }
 
-// PoolMembers is what belongs to a pool.
+// PoolMembers holds the chains and workers of a pool.
 type PoolMembers struct {
 	Chains   ChainSet
 	Workers  Table[Incarnation, struct{}]

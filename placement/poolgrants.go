@@ -7,12 +7,12 @@ import (
 	"strings"
 )
 
-// PreferenceCharge is the penalty for a node or worker that satisfies none of a chain's preferences, in
-// multiples of the mean utilization. With 2, preferences can be met even if all chains prefer the same half of
-// the nodes or workers.
+// PreferenceCharge is the penalty for a node or worker that satisfies none of a chain's Spec.Prefer, in
+// multiples of the mean utilization. It is 2 so that preferences still win if all chains prefer the same
+// half of the nodes, which then carry twice the mean.
 const PreferenceCharge = 2
 
-const whyPoolsHeld = "the state was restored, and the leases of earlier workers may still run"
+const oldLeasesMessage = "the state was restored, and the leases of earlier workers may still run"
 
 // MayGrant checks whether the replicated state allows a worker to become the owner of the chain. It does not
 // check the worker's lease, which only the leader knows. w is nil if the worker's session has ended.
@@ -25,7 +25,7 @@ func (v *View) MayGrant(c *Chain, w *Worker) Verdict {
 	case w.Stopping:
 		return Refuse(IneligibleTarget, "worker %s is stopping", w.Node())
 	case v.PoolsHeld:
-		return Refuse(RestoreGuard, whyPoolsHeld)
+		return Refuse(RestoreGuard, oldLeasesMessage)
 	case c.Quarantined(v.Now):
 		return Refuse(Cooling, "%s", whyQuarantined(c))
 	}
@@ -38,7 +38,7 @@ func (v *View) MayGrant(c *Chain, w *Worker) Verdict {
 		return Refuse(OverCapacity, "worker %s owns %d chains, and the brake of its pool allows %d",
 			w.Node(), owns, p.Brake.ChainsMax)
 	}
-	if b := w.blocker(p, c, owns); b.code != Accepted {
+	if b := w.grantBlocker(p, c, owns); b.code != Accepted {
 		return Refuse(b.code, "worker %s %s", w.Node(), b)
 	}
 	return Verdict{}
@@ -53,7 +53,7 @@ func (v *View) ChainsOf(w *Worker) int {
 	return lease.Chains
 }
 
-// OpenWorkers returns the number of a pool's workers, less those with a hold or a condition that may get no
+// OpenWorkers counts a pool's workers, leaving out those that a hold or a condition bars from getting
 // chains (see [Worker.Open]).
 func (v *View) OpenWorkers(pool PoolID) int {
 	members := v.MembersOf(pool)
@@ -68,9 +68,9 @@ func (v *View) OpenWorkers(pool PoolID) int {
 }
 
 // Open reports whether the worker may get chains at all. It does not check the worker's limit of chains.
-func (w *Worker) Open() bool { return w.generalBlocker().code == Accepted }
+func (w *Worker) Open() bool { return w.anyChainBlocker().code == Accepted }
 
-func (w *Worker) generalBlocker() blocker {
+func (w *Worker) anyChainBlocker() blocker {
 	switch {
 	case w.Stopping:
 		return blocker{IneligibleTarget, "is stopping", ""}
@@ -82,9 +82,9 @@ func (w *Worker) generalBlocker() blocker {
 	return blocker{}
 }
 
-// blocker returns why the worker may not get the chain. owns is the number of chains that the worker has now.
-func (w *Worker) blocker(p *Pool, c *Chain, owns int) blocker {
-	if b := w.generalBlocker(); b.code != Accepted {
+// grantBlocker returns why the worker may not get the chain. owns is the number of chains that the worker has now.
+func (w *Worker) grantBlocker(p *Pool, c *Chain, owns int) blocker {
+	if b := w.anyChainBlocker(); b.code != Accepted {
 		return b
 	}
 	if expr := w.Unmet(c.Spec.Require); expr != "" {
@@ -133,7 +133,7 @@ func (v *View) whyVacantInPool(c *Chain) string {
 	workers := v.MembersOf(c.Spec.Pool).Workers.Len()
 	switch {
 	case v.PoolsHeld:
-		return whyPoolsHeld
+		return oldLeasesMessage
 	case c.Quarantined(v.Now):
 		return "it is quarantined: " + c.Quarantine.Error
 	case workers == 0:
@@ -163,14 +163,14 @@ func (v *View) WhyNoWorker(c *Chain) string {
 			return true
 		}
 		w := v.Worker(id)
-		if b := w.blocker(p, c, v.ChainsOf(w)); b.code != Accepted {
+		if b := w.grantBlocker(p, c, v.ChainsOf(w)); b.code != Accepted {
 			if !slices.Contains(blockers, b) {
 				blockers = append(blockers, b)
 				counts = append(counts, 0)
 			}
 			counts[slices.Index(blockers, b)]++
 		} else if backoff := o.BackedOff(w.Node(), v.Now); backoff != nil {
-			gaveUp = fmt.Sprintf("worker %s gave it up %s", backoff.Node, formatTimes(backoff.Failures))
+			gaveUp = fmt.Sprintf("worker %s gave it up %s", backoff.Node, formatRepeatCount(backoff.Failures))
 		} else {
 			fits = true
 		}
@@ -182,7 +182,7 @@ func (v *View) WhyNoWorker(c *Chain) string {
 		return ""
 	case gaveUp != "" || len(blockers) == 0:
 		return gaveUp
-	case len(blockers) == 1 && blockers[0].form == "is stopping":
+	case len(blockers) == 1 && blockers[0].format == "is stopping":
 		return fmt.Sprintf("all workers of pool %s are stopping", p.ID)
 	}
 	parts := make([]string, len(blockers))

@@ -4,10 +4,10 @@ package placement
 // (docs/internals/rules.md#w22). It is used only for findings, never to move a chain. It is immutable.
 type Losses struct {
 	Lapsing int     // workers that run, but keep losing their leases
-	Lapses  []Lapse // details of some lapsing workers, the most recent first
+	Lapses  []Lapse // details of some workers that keep losing their leases, the most recent first
 
 	Missing      int      // workers that have neither returned after an outage, nor been replaced
-	MissingNames []string // some names that have not returned; a worker with another name may have replaced one
+	MissingNames []string // names of some workers that have not returned, even if others replaced them
 	MissingSince Time     // when the last session of a missing worker expired
 }
 

@@ -60,7 +60,8 @@ func (w *Worker) Check() error {
 		checkWeight(w.Weight))
 }
 
-// Reserves reports whether some key maps to that chain (docs/internals/rules.md#w9).
+// Reserves reports whether the chain id is one that [Pool.ChainOf] may produce for this pool
+// (docs/internals/rules.md#w9).
 func (p *Pool) Reserves(id ChainID) bool {
 	rest, ok := strings.CutPrefix(string(id), string(p.ID)+"-")
 	if p.OnDemand {
@@ -80,8 +81,8 @@ func (v *View) ReservedBy(id ChainID) *Pool {
 	return nil
 }
 
-// checkPooled returns an error if the spec of a pool's chain says anything about copies.
-func (s *Spec) checkPooled() error {
+// checkPoolChain returns an error if the spec of a pool's chain says anything about copies.
+func (s *Spec) checkPoolChain() error {
 	if _, err := ParsePoolID(string(s.Pool)); err != nil {
 		return FieldErrorf("pool", "%w", err)
 	}
@@ -108,8 +109,8 @@ func (s *Spec) checkPooled() error {
 	return nil
 }
 
-// PoolSettingsField returns the first field of the spec that a chain of a pool can have only from
-// [PoolSettingsLevel] on, or "".
+// PoolSettingsField returns the name of the first field that is set in the spec and that, in a pool, needs
+// the feature level [PoolSettingsLevel]. It returns "" if there is none.
 func (s *Spec) PoolSettingsField() string {
 	switch {
 	case s.Floor != nil:
@@ -126,7 +127,8 @@ func (s *Spec) PoolSettingsField() string {
 	return ""
 }
 
-// MayHaveCopies refuses a chain of a pool, for a request about copies or content. c may be nil.
+// MayHaveCopies returns a refusal if the chain belongs to a pool, because such chains have neither copies
+// nor content. c may be nil.
 func (c *Chain) MayHaveCopies() Verdict {
 	if c == nil || c.Spec.Pool == "" {
 		return Verdict{}
@@ -134,8 +136,8 @@ func (c *Chain) MayHaveCopies() Verdict {
 	return Refuse(Invalid, "chain %s belongs to pool %s, and so has neither copies nor content", c.ID, c.Spec.Pool)
 }
 
-// wasInPool reports whether a worker from before a restore may still act for a chain with that id.
-func (v *View) wasInPool(id ChainID) (ok bool) {
+// isFormerPoolChain reports whether a worker from before a restore may still act for a chain with that id.
+func (v *View) isFormerPoolChain(id ChainID) (ok bool) {
 	if v.FormerPoolChains != nil {
 		_, ok = v.FormerPoolChains.Get(id)
 	}

@@ -2,9 +2,9 @@ package placement
 
 import "cmp"
 
-// capabilityWorker is the capability in which [Worker.AsNode] stores the worker's name. It is not a valid key,
+// capabilityWorkerName is the capability in which [Worker.AsNode] stores the worker's name. It is not a valid key,
 // so no real node has it, and no expression can name it.
-const capabilityWorker = "worker name"
+const capabilityWorkerName = "worker name"
 
 // AsNode presents the worker as an eligible node, so that a scorer can score it. The node's load capacity is
 // the worker's weight.
@@ -12,7 +12,7 @@ func (w *Worker) AsNode() *Node {
 	return &Node{
 		ID: w.Node(), Incarnation: w.ID, Inventoried: true, State: NodeAlive, Since: w.Since, Eligibility: Eligible,
 		Zone: w.Zone, Labels: w.Labels, Addresses: Addresses{Service: w.Address},
-		Capabilities: Capabilities{{Key: capabilityWorker, Text: w.Name}},
+		Capabilities: Capabilities{{Key: capabilityWorkerName, Text: w.Name}},
 		Weight:       ScoreOne,
 		LoadCapacity: max(Amount(cmp.Or(w.Weight, int64(ScoreOne)))*AmountOne/Amount(ScoreOne), 1),
 		Relief:       w.Relief,
@@ -23,7 +23,7 @@ func (w *Worker) AsNode() *Node {
 // Name returns the node's id. For a node made by [Worker.AsNode], it returns the worker's name, which may be
 // empty.
 func (n *Node) Name() string {
-	if name, ok := n.Capabilities.Get(capabilityWorker); ok {
+	if name, ok := n.Capabilities.Get(capabilityWorkerName); ok {
 		return name.Text
 	}
 	return string(n.ID)

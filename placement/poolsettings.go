@@ -8,15 +8,15 @@ import (
 	"github.com/holdfast-cluster/holdfast/internal/feature"
 )
 
-// PoolSettingsLevel is the feature level from which pools have settings, workers sizes and conditions,
-// and the state remembers crashes.
+// PoolSettingsLevel is the feature level that adds pool settings, the weights and conditions of workers,
+// and the record of worker crashes.
 const PoolSettingsLevel = feature.PoolSettings
 
 // PoolSettings are the settings of a pool that can change while it runs. Zero values are the defaults.
 // They are immutable.
 type PoolSettings struct {
 	WorkerChainsMax int // limit of chains for each worker that sets no limit of its own; 0 = no limit
-	WorkersMin      int // no chain is granted at first until the pool has this many workers
+	WorkersMin      int // a starting pool grants no chain until it has this many workers
 
 	// Weight, Require and Prefer are defaults for the specs of the pool's chains. Weight is in millionths; 0 =
 	// 1.0.
@@ -61,7 +61,7 @@ func (s PoolSettings) Check() error {
 	return cmp.Or(checkWeight(s.Weight), checkExpressions(Spec{Require: s.Require, Prefer: s.Prefer}))
 }
 
-// checkWeight accepts 0, which stands for the default.
+// checkWeight returns an error if a weight is out of range. It accepts 0, which stands for the default.
 func checkWeight(millionths int64) error {
 	if millionths < 0 || millionths > WeightMax*int64(ScoreOne) {
 		return FieldErrorf("weight", "must be above 0 and at most %d", int64(WeightMax))
@@ -106,9 +106,9 @@ func (s PoolSettings) Follow(old PoolSettings, spec Spec) Spec {
 	return spec
 }
 
-// PoolCooldown returns how long balance leaves a chain of a pool alone after it has moved it.
-// If neither the chain nor its pool sets that time, it is the cluster's owner_cooldown. But in a pool that the
-// scorer places, it is the cluster's cooldown.
+// PoolCooldown returns the cooldown of a pool's chain. The chain's own setting comes first, and then the
+// pool's. If neither is set, a pool with [PoolSettings].Scored uses the cluster's cooldown, and other pools
+// use owner_cooldown.
 func (v *View) PoolCooldown(spec *Spec) time.Duration {
 	if spec.Cooldown != nil {
 		return *spec.Cooldown
@@ -126,14 +126,14 @@ func (v *View) HandoverTimeout(pool PoolID) time.Duration {
 	return cmp.Or(v.Pool(pool).Policy().HandoverTimeout, v.Config.HandoverTimeout)
 }
 
-// HoldsMax is how many names of workers a pool can have cordoned or draining.
+// HoldsMax is how many worker names in one pool can be cordoned or draining.
 const HoldsMax = 256
 
-// Holds are the names of a pool's workers that an operator has cordoned or drains, sorted. They apply
-// to later sessions, too. They are immutable.
+// Holds lists the worker names that an operator has cordoned or is draining, sorted. A hold also applies to
+// later workers with the same name. Holds is immutable.
 type Holds struct{ Names []Hold }
 
-// Hold is the eligibility of all workers with one name.
+// Hold cordons or drains all workers with one name.
 type Hold struct {
 	Name        string
 	Eligibility Eligibility

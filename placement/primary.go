@@ -48,8 +48,8 @@ func (r *Replication) Asked(c *Chain) []NodeID {
 // NextPrimary returns the seal of the best new primary for a database that has none, or nil
 // (docs/internals/rules.md#r2). The candidates are the copies that pass [Replication.MayLead]. It prefers a
 // node that has not given the chain up lately, then the highest position, then the intended successor, and
-// then ranks as [View.NextOwner] does. owned returns how much a node would own with this chain, or -1 if the
-// node cannot become an owner now.
+// then ranks as [View.NextOwner] does. The callback returns how much a node would own with this chain, or
+// -1 if the node cannot become an owner now.
 func (v *View) NextPrimary(c *Chain, seals []Seal, owned func(*Node) int) *Seal {
 	o := v.Owner(c.ID)
 	var best *Seal
@@ -70,13 +70,13 @@ func (v *View) NextPrimary(c *Chain, seals []Seal, owned func(*Node) int) *Seal 
 			continue
 		}
 		rank := v.ownerRank(c, o, n)
-		rank.leaves = rank.leaves || !c.Wanted(n.ID)
+		rank.isLeaving = rank.isLeaving || !c.Wanted(n.ID)
 		rank.load = float64(count) / max(n.Weight.Float(), 1e-6)
 		if allHaveCapacity {
 			rank.load /= float64(n.LoadCapacity)
 		}
 		if best != nil {
-			order := cmp.Or(cmp.Compare(bestRank.failures, rank.failures), s.Position.Compare(best.Position))
+			order := cmp.Or(cmp.Compare(bestRank.timesGivenUp, rank.timesGivenUp), s.Position.Compare(best.Position))
 			if order < 0 || order == 0 && s.Node != o.To && (best.Node == o.To || !rank.isBetterThan(bestRank)) {
 				continue
 			}
@@ -126,7 +126,7 @@ func (v *View) MaySucceed(c *Chain, node NodeID, standings Standings, now Time) 
 	case replica.Position.Token != o.Token:
 		return unfit("it does not have the primary's first write yet")
 	}
-	if why := replica.Vitals.whyNoSuccessor(&primary.Vitals); why != "" {
+	if why := replica.Vitals.whyCannotTakeOver(&primary.Vitals); why != "" {
 		return unfit(why)
 	}
 	return primary.Lags[i].Time, Verdict{}

@@ -5,8 +5,8 @@ type ScoreTable struct {
 	Source string
 	// Rows is sorted by Chain, then Node, then Zone. No two rows are equal in all three.
 	Rows []ScoreRow
-	// Put is when the source last pushed the table, changed or not. From Expires on, the table's scores are
-	// ignored.
+	// Put is when the source last pushed the table, even if the rows did not change. Expires is when the
+	// scores stop counting.
 	Put, Expires Time
 
 	// The following fields are set from feature level 14 on.
@@ -14,8 +14,8 @@ type ScoreTable struct {
 	Lost  []LostRow // sorted like Rows
 }
 
-// LostRow is a row with a score below the floor that the source has omitted from a later table. Until the row
-// expires, it still keeps chains from moving to its node.
+// LostRow is a row that scored below the floor, and is missing from the source's latest table. It still
+// keeps chains from moving to its node until it expires.
 type LostRow struct {
 	ScoreRow
 	Until Time

@@ -11,14 +11,16 @@ import (
 // prefix, as in app.kubernetes.io/name.
 const QuotaLevel = feature.Quota
 
-// QuotaExceeded refuses a new chain or a larger spec, because the state has reached its quota.
+// QuotaExceeded is the code with which a new chain or a larger spec is refused once the state has reached
+// its quota.
 const QuotaExceeded Code = "quota-exceeded"
 
 // CapabilityMemoryLimitBytes is the memory that a node's process may use. A node has this capability only
 // if that differs from its CapabilityMemoryBytes, as with GOMEMLIMIT.
 const CapabilityMemoryLimitBytes = "memory_limit_bytes"
 
-// Quota is the quota of the state (docs/internals/rules.md#s34): a number of bytes, or one of the constants.
+// Quota limits the memory of the replicated state (docs/internals/rules.md#s34). It is a number of bytes,
+// or one of the constants below.
 type Quota int64
 
 // Special values of [Quota]. The state stores QuotaWarn as QuotaUnset.
@@ -30,8 +32,8 @@ const (
 )
 
 // QuotaShare sets the default quota: the state may use 1/QuotaShare of a node's memory. The rest is needed
-// because a node holds two states while it installs a snapshot or computes a plan, as much again in garbage,
-// and the pages of its log.
+// for a second copy of the state (while the node installs a snapshot or computes a plan), for uncollected
+// garbage, and for the pages of the Raft log.
 const QuotaShare = 5
 
 // QuotaMin is the smallest quota in bytes.

@@ -1,24 +1,24 @@
 package placement
 
-// Relief describes the last batch of chains that left a node because the node was overloaded, or a user's
-// score for it was low. [Node].Intake uses the same type for the last batch that a node received. The zero
-// value means no batch.
+// Relief describes a node's last eviction round: a batch of chains that left because the node was
+// overloaded, or a user's score for it was low. [Node].Intake uses the same type for the last round of
+// chains that a node received. The zero value means that there was no round.
 //
-// Chains leave in batches because load figures lag. Otherwise, all chains would leave a busy node before its
-// load average had begun to fall. The rules call a batch a round (docs/internals/rules.md#s36).
+// Chains leave in rounds because load figures lag. Otherwise, all chains would leave a busy node before its
+// load average had begun to fall (docs/internals/rules.md#s36).
 type Relief struct {
-	At    Time // when a move of the batch last opened or completed
-	Size  int  // how many chains may move in the batch
-	Given int  // how many chains have been counted against Size
+	At    Time // when a move of the round last opened or completed
+	Size  int  // how many chains may move in the round
+	Given int  // how many chains the round has counted so far
 
-	// The following fields are set only if a user's score caused the batch, from feature level 14 on.
-	Number   int    // position of the batch in a series of consecutive batches, from 1
-	Open     int    // the batch's moves of copies that have not completed; they may have been cancelled
+	// The following fields are set only if a user's score caused the round, from feature level 14 on.
+	Number   int    // counts consecutive rounds, starting at 1
+	Open     int    // how many of the round's moves have not completed, including cancelled ones
 	Base     int    // the number of chains from which Size was computed; see Config.EvictShare
-	ScoredBy string // as in [Decision]
+	ScoredBy string // the origin of the low score; see [Decision].ScoredBy
 }
 
-// Arrival is a copy that came to a node in order to relieve another one.
+// Arrival records a copy that moved to a node because its former node was overloaded.
 type Arrival struct {
 	Chain ChainID
 	From  NodeID

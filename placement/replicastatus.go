@@ -2,7 +2,8 @@ package placement
 
 import "time"
 
-// LagSmall is the lag up to which a replica is fit for a hand-over (docs/internals/rules.md#r5).
+// LagSmall is the most that a replica may lag and still take over from the primary in a hand-over
+// (docs/internals/rules.md#r5).
 const LagSmall = 2 * time.Second
 
 // Standing is a node's status report about its copy of a database. It is sent to the leader and not written to
@@ -22,18 +23,18 @@ type Standing struct {
 	Unwritten bool
 
 	Error string // why the adapter's last step failed or hangs; the other fields then keep their earlier values
-	// Checked is set to the token of the last [LossyGrant] once the copy holds no writes which that grant
-	// abandoned.
+	// Checked is the token of the last [LossyGrant], a choice of primary that may have lost writes. It is set
+	// once the copy is known to hold none of the lost writes.
 	Checked   Token
-	SetsAside bool // the adapter can keep the copy's data when it must be refilled
+	SetsAside bool // the adapter can save the copy's old data before it copies the primary's
 	// Unproven is where the data of a copy without a Position seems to end; nil = unknown.
 	Unproven *Position
 	Vitals   Vitals
 
 	// These are only set by a primary.
 	Leads   Token
-	Serving bool  // clients are let in (docs/internals/rules.md#r3)
-	Lags    []Lag // of the replicas that are connected, sorted by node
+	Serving bool  // the primary accepts clients (docs/internals/rules.md#r3)
+	Lags    []Lag // the lag of each connected replica, sorted by node
 	// Detached lists the members that the primary asks to remove from the replica set. DetachedAt is the
 	// [Replication].Revision on which the request is based (docs/internals/rules.md#r1).
 	Detached   []NodeID
@@ -63,7 +64,7 @@ type Lag struct {
 // nil. It never returns a report about an earlier chain with the same id. A nil Standings has no reports.
 type Standings func(ChainID, NodeID) *Standing
 
-// Of calls s, which may be nil.
+// Of returns the node's status report about the chain, or nil. s may be nil.
 func (s Standings) Of(chain ChainID, node NodeID) *Standing {
 	if s == nil {
 		return nil

@@ -17,7 +17,7 @@ const ReplicationLevel = feature.Replication
 // chains.
 const CapabilityAdapter = "holdfast.adapter"
 
-// HasAdapter reports whether the node runs software that replicates itself. n may be nil.
+// HasAdapter reports whether the node has an adapter, and so can hold databases. n may be nil.
 func (n *Node) HasAdapter() bool {
 	if n == nil {
 		return false
@@ -30,9 +30,9 @@ func (n *Node) HasAdapter() bool {
 // and any other chain needs a node without one.
 func (n *Node) Suits(s *Spec) bool { return n.HasAdapter() == (s.Acks != nil) }
 
-// whyUnsuited returns why the node fails [Node.Suits] for the chain, as a phrase to follow the node's name, or
+// whyAdapterMismatch returns why the node fails [Node.Suits] for the chain, as a phrase to follow the node's name, or
 // "". Below [ReplicationLevel] it returns "", because the state machine ignores adapters there.
-func (v *View) whyUnsuited(c *Chain, n *Node) string {
+func (v *View) whyAdapterMismatch(c *Chain, n *Node) string {
 	switch {
 	case v.FeatureLevel < ReplicationLevel || n.Suits(c.Spec):
 		return ""
@@ -100,8 +100,9 @@ type Member struct {
 
 // Replication is what the state knows of a database, besides its owner. It is immutable.
 type Replication struct {
-	// ID tells the chain's data from that of every other chain, also of another cluster or an earlier
-	// one with the same name: the first 8 characters of the lineage, "-", and the revision of its creation.
+	// ID identifies the database's data, even among chains with the same name in other clusters or from
+	// earlier times. It consists of the first 8 characters of the lineage, "-", and the revision at which the
+	// chain was created.
 	ID   string
 	Acks int
 	// Members is the replica set, including the primary, sorted by node. The rules call it S
@@ -109,7 +110,8 @@ type Replication struct {
 	// its holder, or even its node, has been removed.
 	Members  []Member
 	Revision Revision // the revision at which Members last changed
-	// Seal is the fencing token that copies must seal: it and all lower tokens have ended. It is never 0.
+	// Seal is the fencing token up to which all ownerships have ended. To seal, a copy must stop leading and
+	// following under this token and all lower ones. It is never 0.
 	Seal    Token
 	Primary NodeID    // the owner, or the last one; "" = there has been none
 	From    *Position // the position of Primary when it was chosen; nil = none
@@ -120,7 +122,8 @@ type Replication struct {
 	// The following fields exist from [KeptDataLevel] on.
 
 	Lossy *LossyGrant // the last choice of a primary that may have lost writes; nil = none
-	// Retained are the nodes that keep a version under this ID. They can hold no other copy of the chain.
+	// Retained lists the nodes that store a kept version of the database under this ID. They cannot also hold
+	// a current copy.
 	Retained []NodeID
 
 	// DirectTTL is the longest that a direct renewal of the present or last primary's lease can last. A direct
@@ -131,7 +134,7 @@ type Replication struct {
 	// The following fields exist from feature level 15 on (docs/internals/rules.md#r12).
 
 	Ceilings []Ceiling // oldest first
-	Written  *Position // no client has written between this position and From; nil = unknown
+	Written  *Position // no client wrote between this position and the primary's start (From); nil = unknown
 }
 
 // Replication returns the replication state of a database. It returns nil for any other chain, and while the
@@ -154,7 +157,8 @@ func (r *Replication) Member(node NodeID) *Member {
 	return nil
 }
 
-// Retains reports whether node is one of Retained. r may be nil.
+// Retains reports whether the node stores a kept version of the database; see the field Retained. r may be
+// nil.
 func (r *Replication) Retains(node NodeID) bool { return r != nil && slices.Contains(r.Retained, node) }
 
 // hasDoubtedMembers reports whether the chain is a database whose list of members may be outdated, so that any copy may
@@ -199,8 +203,8 @@ func (v *View) MayRunPrimary(chain ChainID, node NodeID) Verdict {
 	case v.Replication(chain).Retains(node):
 		return Refuse(IneligibleTarget, "node %s keeps its copy as a version; see: holdfast chain versions %s",
 			node, chain)
-	case v.wasInPool(chain):
-		return Refuse(RestoreGuard, whyPoolsHeld)
+	case v.isFormerPoolChain(chain):
+		return Refuse(RestoreGuard, oldLeasesMessage)
 	}
 	return Verdict{}
 }
@@ -229,7 +233,7 @@ func (r *Replication) MayLead(node NodeID, seals []Seal) bool {
 	if len(r.Members) == 0 { // the nodes of these seals become the members when the first primary is chosen
 		return len(seals) > r.Acks && !slices.ContainsFunc(seals, func(s Seal) bool { return s.Position != Position{} })
 	}
-	if r.Member(node) == nil || !r.Lossy.reachedBy(seals[i].Position) {
+	if r.Member(node) == nil || !r.Lossy.isStartReachedBy(seals[i].Position) {
 		return false
 	}
 	covered := 0

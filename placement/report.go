@@ -7,15 +7,14 @@ type Report struct {
 	Lineage     string
 	Incarnation Incarnation
 	Inventory   bool // Items is the complete list of the node's copies
-	NoSpace     bool // the disk reserve is reached, so the node gets no copies
+	NoSpace     bool // free disk space is down to the reserve, so the node gets no new copies
 	Items       []ReportItem
-	// Revision is that of the node's view when it started to list its copies. A missing
-	// copy is ignored if its chain has changed since: newer bytes may have been stored
-	// meanwhile (docs/internals/rules.md#s3).
+	// Revision is the revision of the node's view when the node began to list its copies. If a chain has
+	// changed since then, its absence from the list is ignored, because the node may have stored the copy in
+	// the meantime (docs/internals/rules.md#s3).
 	Revision Revision
-	// After and Until are set if an inventory does not fit one log entry. This part then
-	// covers the chains after After up to and including Until. The last part has no Until
-	// and completes the inventory.
+	// After and Until are set if an inventory is split over several log entries. This part covers the chain
+	// ids in the range (After, Until]. In the last part, Until is empty.
 	After ChainID
 	Until ChainID
 }
@@ -35,7 +34,7 @@ const (
 	ReportFailed  ReportPhase = "failed"  // the pull failed several times
 	ReportDropped ReportPhase = "dropped" // the copy was dropped as ordered
 	ReportLost    ReportPhase = "lost"    // a ready copy is missing without an order to drop it
-	ReportKept    ReportPhase = "kept"    // a copy was not dropped: its successor has other bytes, or there is none
+	ReportKept    ReportPhase = "kept"    // a drop was refused: the remaining copy differs, or no other is live
 )
 
 // ReportItem is the report about one copy. It is ignored if its epoch is outdated.
@@ -43,7 +42,7 @@ type ReportItem struct {
 	Chain      ChainID
 	Epoch      Epoch
 	Phase      ReportPhase
-	SHA256     string // of the copy; for ReportLost, of the expected content
+	SHA256     string // hash of the copy; for ReportLost, hash of the expected content
 	SizeBytes  int64
 	BytesDone  int64
 	BytesTotal int64
@@ -52,15 +51,16 @@ type ReportItem struct {
 	Foreign bool
 	// Staged marks bytes that a client's PUT has stored, and that may still be committed.
 	Staged bool
-	// Successor is, for ReportKept, the node whose copy has other bytes. "" = no other copy
-	// is live.
+	// Successor is set for ReportKept. It names the node whose copy should have replaced this one, but has
+	// different bytes. "" = no other copy is live.
 	Successor NodeID
-	// Version is the content version of the copy or, if it is Staged, the one that it was meant to
-	// follow. 0 = none, or unknown. Builds below feature level 6 refuse the field.
+	// Version is the content version of the copy. For a staged upload, it is the version that the upload was
+	// meant to replace. 0 = none, or unknown. Builds below feature level 6 refuse the field.
 	Version Revision `json:",omitempty"`
 	// Data is the [Replication].ID of a copy without a holder. Data and LeftBehind exist from [KeptDataLevel] on.
 	Data string `json:",omitempty"`
-	// LeftBehind asks that the copy be kept, because the last [LossyGrant] may lack its writes.
+	// LeftBehind asks the leader to keep the copy, because it may have writes that the primary chosen by the
+	// last [LossyGrant] lacks.
 	LeftBehind bool `json:",omitempty"`
 	// NoSpace says, for ReportFailed, that the disk had no room. Builds below feature level 12 refuse it.
 	NoSpace bool `json:",omitempty"`

@@ -12,15 +12,15 @@ import (
 	"github.com/holdfast-cluster/holdfast/internal/text/ident"
 )
 
-// GoalsLevel is the feature level from which the state has racks, isolation, named resources and
-// load capacities, and a copy that grows in place counts with its real size.
+// GoalsLevel is the feature level that adds racks, isolation, named resources and load capacities. From
+// this level on, a copy that has grown also counts with its reported size.
 const GoalsLevel = feature.Goals
 
-// Names of the resources that every cluster has. No named resource may have one of them.
+// Names of the built-in resources. User-defined (named) resources cannot use these names.
 const (
-	ResourceLoad   = "load"   // the sizes of the copies
-	ResourceBytes  = "bytes"  // the number of copies
-	ResourceCopies = "copies" // their number
+	ResourceLoad   = "load"   // the measured load, or else the declared weight, of the copies
+	ResourceBytes  = "bytes"  // the size of the copies
+	ResourceCopies = "copies" // the number of copies
 )
 
 // Amount is a quantity of a named resource, in thousandths.
@@ -30,7 +30,7 @@ type Amount int64
 const (
 	AmountOne             Amount = 1000
 	AmountMax                    = 100_000_000_000_000 * AmountOne
-	ResourcesMax                 = 16 // of a node or a chain
+	ResourcesMax                 = 16 // the most named resources that one node or chain may list
 	ResourceNameLengthMax        = 64
 )
 
@@ -157,7 +157,7 @@ func (l Resources) Get(name string) Amount {
 	return 0
 }
 
-// Add returns l plus times × other, without the resources whose sum is 0. It changes neither.
+// Add returns l + times*other, leaving out resources whose sum is 0. It modifies neither list.
 func (l Resources) Add(other Resources, times int64) Resources {
 	if len(other) == 0 {
 		return l
@@ -188,8 +188,8 @@ func (l Resources) Map() map[string]float64 {
 	return m
 }
 
-// Used returns the named resources that the copies on a node use. Like bytes, they are taken
-// when a copy is assigned, and free when it is reported gone (docs/internals/rules.md#s10).
+// Used returns the named resources that the copies on a node use. A copy counts from when it is assigned
+// until the node reports it gone (docs/internals/rules.md#s10).
 func (v *View) Used(node NodeID) Resources {
 	if v.Uses == nil {
 		return nil

@@ -24,8 +24,8 @@ const (
 // ReturnBanLevel is the feature level from which Config.ReturnBanCooldowns can be set.
 const ReturnBanLevel = feature.ReturnBan
 
-// BanLength is the length of a first return ban, in cooldowns: 1..100, or [NoReturnBan]. Zero means
-// [ReturnCooldowns] in the state, and "as before" in a change of the configuration.
+// BanLength is the length of a first return ban, in cooldowns: 1..100, or [NoReturnBan]. In the state, zero
+// means [ReturnCooldowns]. In a configuration update, zero keeps the current value.
 type BanLength int
 
 // NoReturnBan lets a copy return as soon as its cooldown has ended.
@@ -63,12 +63,14 @@ func (b BanLength) validate() error {
 	return nil
 }
 
-// ReturnBan records that balance moved a copy off Node to the node Copy. The ban restarts
-// when the victim begins to drop, like the cooldown (docs/internals/rules.md#s9). If Node and Copy
-// are equal, the copy has returned, and Again says how often it had left before.
+// ReturnBan keeps the rebalancer from moving a copy back to a node that it has left. Like the cooldown, the
+// ban restarts when the victim begins to drop (docs/internals/rules.md#s9).
+//
+// A record with Node == Copy bans nothing. It remembers that the copy has returned, so that its next ban is
+// longer.
 type ReturnBan struct {
-	Node  NodeID
-	Copy  NodeID
+	Node  NodeID // the node that the copy left
+	Copy  NodeID // the node to which the copy has moved
 	At    Time
 	Again uint8 // how often the copy had left Node and returned before
 }
@@ -135,11 +137,11 @@ func (v *View) banEnd(c *Chain, ban ReturnBan) Time {
 	return ban.At.Add(v.banDuration(c, ban, v.Config.ReturnBanCooldowns.Cooldowns()))
 }
 
-// banDuration returns how long a ban lasts, if a first ban lasts that many cooldowns.
+// banDuration returns how long a ban lasts: the given number of cooldowns, doubled for each earlier return.
 //
-// BanReturn keeps the record of a ban four times as long, to recognize a copy that returns and leaves again.
-// For that it uses at least the default length, even if the configured ban is shorter, because the scheduler
-// relies on the records to stop swapping copies.
+// BanReturn keeps a ban's record for four times this duration, to recognize a copy that returns and leaves
+// again. It passes at least the default number of cooldowns, because the scheduler needs the records to
+// stop swapping copies even if bans are configured to be short.
 func (v *View) banDuration(c *Chain, ban ReturnBan, cooldowns int) time.Duration {
 	const longest = ReturnCooldowns * DurationMax // more would overflow
 	first := time.Duration(cooldowns) * max(v.cooldownOf(c.Spec), ReturnUnit)

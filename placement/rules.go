@@ -53,10 +53,11 @@ func (v *View) PullingCount(c *Chain) int {
 	return n
 }
 
-// Missing returns how many copies c lacks: desired minus its pulling and ready holders,
-// except lost ones and a move's victim (docs/internals/rules.md#s2, #s8). Suspect and unconfirmed
-// holders count, because they are replaced only once they are lost. The result is negative
-// if there are too many copies.
+// Missing returns how many copies the chain lacks, or a negative number if it has too many
+// (docs/internals/rules.md#s2, #s8).
+//
+// Pulling and ready copies count as present, unless they are lost or the victim of a move. That includes
+// unconfirmed copies and those on suspect nodes, because a copy is replaced only once it is lost.
 func (v *View) Missing(c *Chain) int {
 	victim := NodeID("")
 	if m := c.Rebalance(); m != nil && (m.Phase == MoveWaiting || m.Phase == MovePulling) {
@@ -72,9 +73,9 @@ func (v *View) Missing(c *Chain) int {
 	return missing
 }
 
-// MinReady returns how many live copies a voluntary drop of c must leave (invariant
-// min-ready). The default is desired for place-first, and desired-1 but at least 1 for
-// evict-first. A chain with content always keeps at least its write copies.
+// MinReady returns how many live copies a voluntary drop of c must leave (invariant min-ready). The default
+// is desired for place-first, and desired-1 but at least 1 for evict-first. A chain with content always
+// keeps at least [Config.WriteCopiesFor] copies.
 func (v *View) MinReady(c *Chain, mode SwapMode) int {
 	n := c.StopFloor()
 	if c.Spec.MinReady == 0 && mode == PlaceFirst {
@@ -110,8 +111,9 @@ func (v *View) MayDrop(c *Chain, node NodeID, mode SwapMode) Verdict {
 	return Verdict{}
 }
 
-// LastWithData reports whether node has a ready copy of c in a runner, and all other live copies are the empty
-// ones of the built-in store.
+// LastWithData reports whether the node's copy may be the only one with the chain's data. That is so if the
+// chain has no content, the node has a ready copy in a custom runner, and no other runner has a live copy.
+// Copies in the built-in store are then empty.
 func (v *View) LastWithData(c *Chain, node NodeID) bool {
 	if !v.lacksContent(c) || !v.Node(node).HasRunner() {
 		return false
@@ -140,15 +142,15 @@ func (v *View) MayComplete(c *Chain, m *Move) Verdict {
 	return v.MayDrop(c, m.From, m.Mode)
 }
 
-// EligibleHolder reports whether node may keep its copy of c: it must be a member and
-// satisfy the chain's required expressions. The result depends only on the state, so Apply
-// can check it. Cordoned and draining nodes are eligible holders.
+// EligibleHolder reports whether node may keep its copy of c: it must be a member and satisfy the chain's
+// required expressions. The result depends only on the state, so the state machine can check it. Cordoned
+// and draining nodes are eligible holders.
 func (v *View) EligibleHolder(c *Chain, node NodeID) (reason string, ok bool) {
 	n := v.Node(node)
 	if n == nil {
 		return "the node is not a member", false
 	}
-	if why := v.whyUnsuited(c, n); why != "" {
+	if why := v.whyAdapterMismatch(c, n); why != "" {
 		return "the node " + why, false
 	}
 	if expr := n.unmetRequirement(c); expr != "" {
@@ -174,12 +176,12 @@ func (n *Node) unmetRequirement(c *Chain) string {
 // [View.MayIsolate] checks it.
 func (v *View) EligibleTarget(c *Chain, node NodeID) Verdict {
 	n := v.Node(node)
-	switch o := v.blocker(c, node, n); {
+	switch o := v.targetBlocker(c, node, n); {
 	case o.code == Accepted:
 		return Verdict{}
-	case o.code == OverCapacity && o.value != "":
+	case o.code == OverCapacity && o.formatArg != "":
 		return Refuse(OverCapacity, "node %s has %v of %v %s in use, the copy takes %v",
-			node, v.Used(node).Get(o.value), n.Resources.Get(o.value), o.value, c.Spec.Uses.Get(o.value))
+			node, v.Used(node).Get(o.formatArg), n.Resources.Get(o.formatArg), o.formatArg, c.Spec.Uses.Get(o.formatArg))
 	case o.code == OverCapacity:
 		u := v.Usage(node)
 		return Refuse(OverCapacity, "node %s has %d of %d bytes used or reserved, the copy takes %d", node, u.UsedBytes+u.ReservedBytes, n.CapacityBytes, v.SizeOf(c))
@@ -190,36 +192,36 @@ func (v *View) EligibleTarget(c *Chain, node NodeID) Verdict {
 
 // TargetCode returns the code of [View.EligibleTarget]. It does not allocate.
 func (v *View) TargetCode(c *Chain, node NodeID) Code {
-	return v.blocker(c, node, v.Node(node)).code
+	return v.targetBlocker(c, node, v.Node(node)).code
 }
 
 // blocker is the reason why a node may not get a copy. Nodes with the same problem have equal blockers, so
-// they can be counted. If value is set, form is a fmt format with value as its argument.
+// they can be counted. The message is format, with formatArg filled in if that is set.
 type blocker struct {
-	code        Code
-	form, value string
+	code              Code
+	format, formatArg string
 }
 
 // String returns a phrase to follow the node's name, such as "is in maintenance".
 func (h blocker) String() string {
-	if h.value == "" {
-		return h.form
+	if h.formatArg == "" {
+		return h.format
 	}
-	return fmt.Sprintf(h.form, h.value)
+	return fmt.Sprintf(h.format, h.formatArg)
 }
 
-// blocker returns why node may not get a copy of c. n is nil if the node is not a member.
-func (v *View) blocker(c *Chain, node NodeID, n *Node) blocker {
+// targetBlocker returns why node may not get a copy of c. n is nil if the node is not a member.
+func (v *View) targetBlocker(c *Chain, node NodeID, n *Node) blocker {
 	if n == nil {
 		return blocker{UnknownNode, "is not a member", ""}
 	}
 	if c.Holder(node) != nil {
 		return blocker{AlreadyHolder, "already holds chain %s", string(c.ID)}
 	}
-	if why := v.whyUnsuited(c, n); why != "" {
+	if why := v.whyAdapterMismatch(c, n); why != "" {
 		return blocker{IneligibleTarget, why, ""}
 	}
-	if h := n.blocker(); h.code != Accepted {
+	if h := n.anyChainBlocker(); h.code != Accepted {
 		return h
 	}
 	if c.BackedOff(node, v.Now) {
@@ -253,10 +255,10 @@ func (v *View) blocker(c *Chain, node NodeID, n *Node) blocker {
 
 // Open reports whether the node may get copies at all. It does not check the node's
 // capacity.
-func (n *Node) Open() bool { return n.blocker().code == Accepted }
+func (n *Node) Open() bool { return n.anyChainBlocker().code == Accepted }
 
-// blocker returns why the node may not get a copy of any chain.
-func (n *Node) blocker() blocker {
+// anyChainBlocker returns why the node may not get a copy of any chain.
+func (n *Node) anyChainBlocker() blocker {
 	switch {
 	case n.Absent():
 		return blocker{IneligibleTarget, "is in maintenance", ""}
@@ -274,7 +276,7 @@ func (n *Node) blocker() blocker {
 	return blocker{}
 }
 
-// CoolingUntil returns when balance may move c again, or [Never] if it has not been moved.
+// CoolingUntil returns when the rebalancer may move c again, or [Never] if it has not been moved.
 func (v *View) CoolingUntil(c *Chain) Time {
 	return v.CoolingSince(c).Add(v.cooldownOf(c.Spec))
 }
@@ -310,9 +312,9 @@ func (v *View) Budget(cause Cause, from, to NodeID) Verdict {
 	case cause == CauseDrain && open.Drain >= cfg.DrainMovesMax:
 		return Refuse(BudgetCluster, "%d drain moves are open, drain_moves_max is %d", open.Drain, cfg.DrainMovesMax)
 	case from != "" && v.FeatureLevel >= feature.RepairReserve &&
-		open.Total-open.Repair >= cfg.MovesMax-cfg.repairReserve():
+		open.Total-open.Repair >= cfg.MovesMax-cfg.movesKeptForRepair():
 		return Refuse(BudgetCluster, "%d moves are open besides repairs, for which %d of moves_max (%d) are reserved",
-			open.Total-open.Repair, cfg.repairReserve(), cfg.MovesMax)
+			open.Total-open.Repair, cfg.movesKeptForRepair(), cfg.MovesMax)
 	}
 	in := v.Usage(to)
 	if from == "" {

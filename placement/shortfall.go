@@ -46,7 +46,7 @@ func (v *View) adapterShortfall(c *Chain) string {
 	v.Nodes.Ascend("", func(_ NodeID, n *Node) bool {
 		switch {
 		case n.State == NodeLeft:
-		case v.whyUnsuited(c, n) == "":
+		case v.whyAdapterMismatch(c, n) == "":
 			suited++
 		default:
 			others++
@@ -63,8 +63,8 @@ func (v *View) adapterShortfall(c *Chain) string {
 	return ""
 }
 
-// NeedsRoom returns a text if too little of a named resource is free for all copies of c, and else
-// "". It is meant for chains without a [View.Shortfall], and looks at every node.
+// NeedsRoom returns a message if a named resource is too scarce at present for all copies of the chain.
+// Otherwise it returns "". It is meant for chains without a [View.Shortfall], and looks at every node.
 func (v *View) NeedsRoom(c *Chain) string {
 	if len(c.Spec.Uses) == 0 || v.Missing(c) <= 0 {
 		return ""
@@ -81,7 +81,7 @@ func (v *View) NeedsRoom(c *Chain) string {
 func (v *View) nodesWithRoom(c *Chain) (candidates []*Node, scarce string) {
 	v.Nodes.Ascend("", func(id NodeID, n *Node) bool {
 		switch name := v.lackingResource(c, n); {
-		case n.State == NodeLeft || v.whyUnsuited(c, n) != "" || n.unmetRequirement(c) != "":
+		case n.State == NodeLeft || v.whyAdapterMismatch(c, n) != "" || n.unmetRequirement(c) != "":
 		case name == "" || c.Holder(id) != nil:
 			candidates = append(candidates, n)
 		case scarce == "":
@@ -92,7 +92,8 @@ func (v *View) nodesWithRoom(c *Chain) (candidates []*Node, scarce string) {
 	return candidates, scarce
 }
 
-// isolatedCopiesMax returns how many of the nodes can have a copy at the same time. It sorts them.
+// isolatedCopiesMax returns how many copies the spec's isolation allows on these nodes. It may reorder the
+// slice.
 func isolatedCopiesMax(s *Spec, nodes []*Node) int {
 	if s.Isolate == "" {
 		return len(nodes)
@@ -100,7 +101,7 @@ func isolatedCopiesMax(s *Spec, nodes []*Node) int {
 	slices.SortFunc(nodes, func(a, b *Node) int { return cmp.Or(cmp.Compare(a.Zone, b.Zone), cmp.Compare(a.Rack, b.Rack)) })
 	room, inDomain := 0, 0
 	for i, n := range nodes {
-		if i > 0 && !s.sameDomain(n, nodes[i-1]) {
+		if i > 0 && !s.inSameFailureDomain(n, nodes[i-1]) {
 			inDomain = 0
 		}
 		if inDomain++; inDomain <= s.copiesPerDomain() {

@@ -15,11 +15,11 @@ const (
 	SizeBytesMax   = 1 << 50
 )
 
-// Policy says how eagerly balance moves a chain.
+// Policy says how eagerly the rebalancer moves a chain.
 type Policy string
 
-// Policies. Lazy uses Config.LazyFloor instead of Config.ScoreFloor. Balance never moves a
-// pinned chain.
+// Policies. Lazy uses Config.LazyFloor instead of Config.ScoreFloor. The rebalancer never moves a pinned
+// chain.
 const (
 	PolicyEager  Policy = "eager"
 	PolicyLazy   Policy = "lazy"
@@ -44,9 +44,8 @@ type Spec struct {
 	Spread      Spread         // how copies should spread over zones, default even
 	MaxPerZone  int            // copies that one zone should have at most, 1 to 9; 0 = as Spread says
 
-	// AntiAffinity and Colocate name other chains, by a label ("key=value") or by id
-	// ("chain=id"). This chain's copies should not, or should, be on the same nodes as
-	// theirs.
+	// AntiAffinity names chains whose nodes this chain should avoid. Colocate names chains whose nodes it
+	// should share. Each entry is a label ("key=value") or an id ("chain=id").
 	AntiAffinity []string
 	Colocate     []string
 	Near         []string // label expressions: holders should have a short round trip to nodes that satisfy them
@@ -54,7 +53,7 @@ type Spec struct {
 	Owned bool // one of the holders owns the chain; since feature level 4
 
 	Uses    Resources // what one copy takes of the nodes' named resources; since feature level 7
-	Isolate Isolation // the failure domain that copies never share, even if one stays missing; feature level 7
+	Isolate Isolation // copies never share this failure domain, even if the chain then lacks one; feature level 7
 
 	Pool PoolID // a worker of this pool owns the chain: Owned is set, and Desired is 0; since feature level 10
 
@@ -80,7 +79,7 @@ const (
 // of the invalid field.
 func (s Spec) Normalize() (Spec, error) {
 	if s.Pool != "" {
-		if err := s.checkPooled(); err != nil {
+		if err := s.checkPoolChain(); err != nil {
 			return s, err
 		}
 		s.Owned = true
@@ -158,7 +157,7 @@ func (s *Spec) Equal(t *Spec) bool {
 		slices.Equal(s.AntiAffinity, t.AntiAffinity) && slices.Equal(s.Colocate, t.Colocate) && slices.Equal(s.Near, t.Near)
 }
 
-// sameFloat distinguishes zero from minus zero.
+// sameFloat reports whether two optional floats are equal. It distinguishes zero from minus zero.
 func sameFloat(a, b *float64) bool {
 	return sameValue(a, b) && (a == nil || math.Signbit(*a) == math.Signbit(*b))
 }

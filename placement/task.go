@@ -7,31 +7,33 @@ type Tasks struct {
 	Index    uint64 // raft index of the view; a node ignores older ones
 	Revision Revision
 	Lineage  string
-	// Incarnation is the one that the state issued to the node's process. 0 = none yet: the
-	// node must do and report nothing.
+	// Incarnation is the incarnation of the node's process. It is 0 until the process has registered; until
+	// then, the node must neither act nor report.
 	Incarnation Incarnation
 	// WantInventory asks for a complete list of the node's copies. The node sends one each
 	// time this becomes true.
 	WantInventory bool
-	// InventoryFrom, if it is not 0, asks for a list that the node began at or after that revision.
+	// InventoryFrom asks for an inventory that the node began at or after this revision. 0 = no such request.
 	InventoryFrom Revision
 	DropGrace     time.Duration // how long a dropping copy is still served
-	MoveDeadline  time.Duration // the node reports progress at most every tenth of this
+	MoveDeadline  time.Duration // the node waits at least a tenth of this time between progress reports
 	// EmptyReady says that List omits ready copies without content, for which the node has
 	// nothing to do.
 	EmptyReady bool
-	// Partial says that List has only tasks that changed since the previous view, and Gone
-	// the chains that no longer have one.
+	// Partial marks an incremental update. List then has only the tasks that changed since the previous view,
+	// and Gone has the chains that no longer have a task.
 	Partial bool
 	List    []Task // at most one per chain, in chain order
 	Gone    []ChainID
-	Discard []Discard // always complete, sorted by chain
-	Keep    []Kept    // if Partial, only of the chains in List and Gone
+	Discard []Discard // the unlisted copies to delete, sorted by chain; complete even if Partial is set
+	Keep    []Kept    // the copies to preserve; if Partial is set, only for the chains in List and Gone
 }
 
-// Kept is a copy that a node must not delete, although it may be superseded or have the epoch of a
-// copy that it must delete (docs/internals/rules.md#s29). If the node has these bytes only under another epoch,
-// it keeps that copy, and lists it. Epoch 0 says that the node is not known to have them.
+// Kept tells a node to preserve a copy as a kept version (docs/internals/rules.md#s29). This applies even
+// if the copy is superseded, or the node was told to delete copies with that epoch.
+//
+// A node that has the same bytes only under another epoch keeps and reports that copy instead. Epoch is 0
+// if the state does not know whether the node has the bytes.
 type Kept struct {
 	Chain  ChainID
 	Epoch  Epoch
@@ -53,8 +55,8 @@ type Task struct {
 	Spec     Spec
 	Cause    Cause // the cause of the move that makes the copy; "" = no move
 	Deadline Time  // when the move is cancelled unless it progresses; Never = none
-	// Adopt says that the node already has the copy under AdoptEpoch. It keeps the bytes
-	// and changes their epoch.
+	// Adopt tells the node to reuse the copy that it has under AdoptEpoch: the bytes stay, and get the task's
+	// epoch.
 	Adopt      bool
 	AdoptEpoch Epoch
 	// Settled says that enough copies of the current content are live, so that older
@@ -90,12 +92,11 @@ type Source struct {
 type Discard struct {
 	Chain ChainID
 	Epoch Epoch
-	// Foreign selects copies that this cluster did not make, after an operator has purged
-	// them. Copies that it did make may have the same epoch and are kept.
+	// Foreign restricts the order to foreign copies, which an operator has purged. The cluster's own copies
+	// are kept, even if they have the same epoch.
 	Foreign bool
-	// Successor is the only live copy that would remain. It must prove that it has the
-	// content SHA256 before this copy is deleted. Zero = more remain, or the chain is
-	// deleted.
+	// Successor is set if only one live copy would remain. That copy must prove that its content has the hash
+	// SHA256 before this one is deleted. It is zero if more copies remain, or the chain is deleted.
 	Successor Source
 	SHA256    string
 }

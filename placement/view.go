@@ -22,7 +22,7 @@ type Freeze struct {
 	Until  Time // Never = until thawed
 }
 
-// Heartbeat is the raft heartbeat that all voters use (docs/internals/rules.md#s17).
+// Heartbeat holds the Raft heartbeat timeout that all voters use (docs/internals/rules.md#s17).
 type Heartbeat struct {
 	Timeout time.Duration // a voter that hears nothing for this long starts an election; 0 = never set
 	Reason  string        // why Timeout is not shorter
@@ -56,7 +56,7 @@ type View struct {
 	Heartbeat        Heartbeat
 	Freeze           *Freeze
 	RepairPause      *RepairPause
-	RestoreGuard     []NodeID // nodes whose inventory a restore waits for; nil = no guard
+	RestoreGuard     []NodeID // after a restore, the nodes that have yet to send an inventory; nil = no guard
 	Forced           []Forced // in queue order
 	OpenMoves        OpenMoves
 	Assigned         uint64 // how many missing copies have been assigned at feature level 13 or higher
@@ -66,13 +66,13 @@ type View struct {
 	Usages Table[NodeID, Usage]
 	Held   Table[NodeID, ChainSet] // chains with a holder on each node
 
-	// Owners has the chains that need an owner or have one, OwnedBy the same chains by the
-	// node that owns them ("" = none), and Leases the processes that own any. All are nil if
+	// Owners has a record for each chain that needs an owner or has one. OwnedBy indexes these chains by
+	// owning node ("" for vacant chains). Leases has the processes that own a chain. All three are nil if
 	// there are no such chains.
 	Owners   Table[ChainID, *Owner]
 	OwnedBy  Table[NodeID, ChainSet]
 	Leases   Table[Incarnation, Lease]
-	LeaseMax time.Duration // the longest lease that may still run: LeaseTTL, or longer after it was shortened
+	LeaseMax time.Duration // upper bound on the length of running leases; exceeds LeaseTTL after that was lowered
 	// LeasesStretched says that the servers are overloaded, so [View.LeaseTTL] is longer than configured.
 	LeasesStretched bool
 
@@ -81,18 +81,17 @@ type View struct {
 	Pools   Table[PoolID, *Pool]
 	Members Table[PoolID, PoolMembers]
 	Workers Table[Incarnation, *Worker]
-	// PoolsHeld says that a restore or a recovery has ended all sessions, and that their leases may
-	// still run. No chain of any pool is granted meanwhile (docs/internals/rules.md#w6).
+	// PoolsHeld blocks all grants in pools after a restore or a recovery. Those end all worker sessions, but
+	// the workers may keep acting until their leases expire (docs/internals/rules.md#w6).
 	PoolsHeld bool
-	// FormerPoolChains has the ids of chains that ceased to belong to a pool in or after the restore that set
-	// PoolsHeld. A worker may still act for them, so no node may own a chain with such an id while PoolsHeld is
-	// set. nil = none.
+	// FormerPoolChains lists the chains that have left their pool during or since the restore that set
+	// PoolsHeld. A worker may still act for them, so no node may own them while PoolsHeld is set. nil = none.
 	FormerPoolChains ChainSet
 
 	// PoolOwners and NodeProcesses let code that concerns only nodes skip workers and their chains. Read them
 	// through [View.NodesOwn] and [View.EachNodeLease].
-	PoolOwners    int                          // how many of Owners have a Pool
-	NodeProcesses Table[Incarnation, struct{}] // the keys of Leases that are no workers; nil = all
+	PoolOwners    int                          // how many entries of Owners belong to pools
+	NodeProcesses Table[Incarnation, struct{}] // the keys of Leases that belong to nodes; nil = all keys
 
 	Loads Loads // measured loads
 	// Averages has the moving averages of Loads.Chains, by which copies are placed; see [Config.LoadHalfLife].
@@ -121,7 +120,7 @@ func (v *View) Chain(id ChainID) *Chain {
 	return c
 }
 
-// Usage returns the total of a node's assignments.
+// Usage returns the totals of a node's copies and moves.
 func (v *View) Usage(id NodeID) Usage {
 	u, _ := v.Usages.Get(id)
 	return u

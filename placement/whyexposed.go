@@ -13,7 +13,8 @@ type Hindrance struct {
 	Advice string // what would help; "" if only time is needed
 }
 
-// WhyExposed returns why c still has the exposure e. It may look at every node.
+// WhyExposed explains why the scheduler has not yet fixed the chain's poor spread over zones or racks. It
+// may look at every node.
 func (d *Domains) WhyExposed(v *View, c *Chain, e Exposure) Hindrance {
 	nodes := v.appendCopyNodes(c, nil)
 	if m := c.Rebalance(); m != nil && v.Node(m.To) != nil && !e.Contains(v.Node(m.To)) {
@@ -46,8 +47,9 @@ func (d *Domains) WhyExposed(v *View, c *Chain, e Exposure) Hindrance {
 	return Hindrance{"waiting", "a node could take a copy, and the move waits for its turn", explain}
 }
 
-// whyNoTarget looks at the nodes on which a copy would lessen the exposure, and returns the most common reason
-// why they cannot take one. blocked is false if one of them can. nodes lists where the chain's copies are now.
+// whyNoTarget examines the nodes that would improve the chain's spread, and returns the most common reason
+// why they cannot take a copy. It returns false if one of them can. The last argument lists the nodes that
+// have copies now.
 func (d *Domains) whyNoTarget(v *View, c *Chain, e Exposure, nodes []*Node) (h Hindrance, blocked bool) {
 	type problem struct {
 		Hindrance
@@ -59,7 +61,7 @@ func (d *Domains) whyNoTarget(v *View, c *Chain, e Exposure, nodes []*Node) (h H
 	}
 	var problems []problem
 	for _, n := range d.nodes {
-		if !e.relievedBy(c, nodes, n) {
+		if !e.isReducedByMoveTo(c, nodes, n) {
 			continue
 		}
 		b, code := v.targetProblem(c, from, n)
@@ -84,9 +86,9 @@ func (d *Domains) whyNoTarget(v *View, c *Chain, e Exposure, nodes []*Node) (h H
 	return slices.MaxFunc(problems, func(a, b problem) int { return cmp.Compare(a.nodes, b.nodes) }).Hindrance, true
 }
 
-// relievedBy reports whether moving a copy from the overfull zone or rack to node n would spread the chain
+// isReducedByMoveTo reports whether moving a copy from the overfull zone or rack to node n would spread the chain
 // better.
-func (e Exposure) relievedBy(c *Chain, nodes []*Node, n *Node) bool {
+func (e Exposure) isReducedByMoveTo(c *Chain, nodes []*Node, n *Node) bool {
 	if e.Contains(n) || e.Domain == IsolateZone && n.Zone == "" || e.Domain == IsolateRack && n.Rack == "" {
 		return false
 	}
@@ -115,27 +117,27 @@ func (e Exposure) relievedBy(c *Chain, nodes []*Node, n *Node) bool {
 // targetProblem returns why node n cannot be the target of a move, and the matching [Hindrance].Code, which is
 // "" if it can. from is the node that would give up its copy.
 func (v *View) targetProblem(c *Chain, from NodeID, n *Node) (blocker, string) {
-	if why := v.whyUnsuited(c, n); why != "" {
+	if why := v.whyAdapterMismatch(c, n); why != "" {
 		return blocker{IneligibleTarget, why, ""}, "requirement"
 	}
 	if expr := n.unmetRequirement(c); expr != "" {
 		return blocker{IneligibleTarget, "does not satisfy %q", expr}, "requirement"
 	}
 	h := c.Holder(n.ID)
-	switch b := cmp.Or(v.blocker(c, n.ID, n), v.isolationBlocker(c, from, n)); {
+	switch b := cmp.Or(v.targetBlocker(c, n.ID, n), v.isolationBlocker(c, from, n)); {
 	case b.code == Accepted:
 		return b, ""
 	case h != nil && c.Stays(h):
 		return blocker{AlreadyHolder, "has a copy already", ""}, "too-few-nodes"
 	case n.State != NodeAlive || n.Absent() || !n.Inventoried:
-		return n.blocker(), "down"
+		return n.anyChainBlocker(), "down"
 	case n.Eligibility != Eligible || n.Weight == 0:
-		return n.blocker(), "closed"
+		return n.anyChainBlocker(), "closed"
 	case h != nil:
 		return blocker{AlreadyHolder, "is still giving up its old copy", ""}, "no-target"
-	case n.NoSpace || b.code == OverCapacity && b.value == "":
+	case n.NoSpace || b.code == OverCapacity && b.formatArg == "":
 		return b, "no-room"
-	case b.value != "" && b.value == v.lackingResource(c, n):
+	case b.formatArg != "" && b.formatArg == v.lackingResource(c, n):
 		return b, "resource"
 	default:
 		return b, "no-target"

@@ -24,11 +24,11 @@ type Worker struct {
 	Labels  Labels
 	Since   Time
 
-	Stopping bool     // it gets no chains, and its session ends with its last release
+	Stopping bool     // the worker gets no new chains; its session ends once it has given all back
 	Revision Revision // when the worker's list of assigned chains last changed; never 0
 
 	// The following fields are set from feature level 12 on.
-	Weight      int64       // its share relative to the others, in millionths; 0 = 1.0
+	Weight      int64       // the worker weight, in millionths; 0 = 1.0
 	ChainsMax   int         // the most chains that it may own; 0 = the pool's limit; see [Pool.ChainsMaxOf]
 	Eligibility Eligibility // cordoned or draining; "" = it is eligible
 	Conditions  []Condition // sorted by kind
@@ -40,7 +40,7 @@ type Worker struct {
 const (
 	WorkerNotReady    ConditionKind = "not-ready"   // the worker reports that it is not ready, and gets no chains
 	WorkerFailing     ConditionKind = "failing"     // it keeps giving up chains that others can run
-	WorkerUnreachable ConditionKind = "unreachable" // a caller cannot connect to it; this moves nothing
+	WorkerUnreachable ConditionKind = "unreachable" // a caller cannot connect; the worker keeps its chains
 )
 
 // UnreachableFor is how long a worker stays [WorkerUnreachable] after a caller has reported it. A caller that

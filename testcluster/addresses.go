@@ -3,10 +3,10 @@ package testcluster
 import "fmt"
 
 // addressesMax is the highest address number; see [Cluster.Address].
-const addressesMax = 8 * subnetHosts
+const addressesMax = 8 * hostsPerSubnet
 
-// subnetHosts is the number of addresses that differ only in their last byte.
-const subnetHosts = 254
+// hostsPerSubnet is the number of addresses that differ only in their last byte.
+const hostsPerSubnet = 254
 
 // Address returns the number of node i's simulated IP address, or 0 if another node has taken that address.
 // Addresses are numbered from 1, and at first node i has address i.
@@ -15,18 +15,19 @@ func (c *Cluster) Address(i int) int {
 	return int(c.member(i).address.Load())
 }
 
-// RestartAt is like Restart, but the machine gets another IP address first, as from DHCP. address
-// is a number from 1 to 2,032. It may be that of another node, which must not be running; if that
-// one is restarted with Restart, it gets an unused address.
+// RestartAt is like Restart, but the machine gets another IP address first, as from DHCP. The address is a
+// number from 1 to 2,032. A node may take the address of a stopped node; Restart later gives the stopped
+// node an unused address.
 //
-// The nodes keep their --join lists, which have the addresses 1 to Len. So they find each other as
-// long as one of them has such an address, or one that they remember. Clients follow the node.
+// The --join lists always have the addresses 1 to [Cluster.Len]. So the nodes find each other as long as
+// some node is at a listed address, or at an address that the others remember. The test's clients use the
+// new address automatically.
 //
 // With -race, a change of address may be reported as a data race inside hashicorp/raft v1.7.3, on a
 // value that stays the same.
 func (c *Cluster) RestartAt(i, address int) {
 	c.t.Helper()
-	c.note("RestartAt n%d: address %d", i, address)
+	c.journalf("RestartAt n%d: address %d", i, address)
 	m := c.member(i)
 	if m.running() {
 		c.t.Fatalf("testcluster: RestartAt: node %s is still running: call Kill or Stop first", m.name)
@@ -41,12 +42,12 @@ func (c *Cluster) RestartAt(i, address int) {
 		other.address.Store(0)
 		c.closeSockets(other)
 	}
-	c.move(m, address)
+	c.setAddress(m, address)
 	c.restart(m)
 }
 
-// move gives the machine another address, which must be unused.
-func (c *Cluster) move(m *member, address int) {
+// setAddress gives the machine another address, which must be unused.
+func (c *Cluster) setAddress(m *member, address int) {
 	m.address.Store(int32(address))
 	c.closeSockets(m)
 	c.net.Move(m.name, nodeIP(address))
@@ -60,7 +61,7 @@ func (c *Cluster) closeSockets(m *member) {
 
 // memberAt returns the machine that has an address, or nil.
 func (c *Cluster) memberAt(address int) *member {
-	for _, m := range c.all() {
+	for _, m := range c.allMembers() {
 		if int(m.address.Load()) == address {
 			return m
 		}
@@ -77,8 +78,8 @@ func (c *Cluster) unusedAddress() int {
 	return address
 }
 
-// ip returns the machine's IP address. If another machine has taken its address, nothing listens at the
-// result.
+// ip returns the machine's IP address. If another machine has taken that address, it returns a placeholder
+// at which nothing listens.
 func (m *member) ip() string { return nodeIP(int(m.address.Load())) }
 
 // nodeIP converts an address number to an IP address.
@@ -91,8 +92,9 @@ func clientIP(i int) string { return numberedIP(1, i) }
 // changed.
 func aliasIP(i int) string { return numberedIP(2, i) }
 
-// numberedIP returns 10.0.subnet.number. Numbers above 254 continue in every tenth subnet after that one.
+// numberedIP returns 10.0.subnet.number. After every 254 numbers, the third byte grows by 10, and the last
+// byte starts again at 1.
 func numberedIP(subnet, number int) string {
-	full := max(number-1, 0) / subnetHosts
-	return fmt.Sprintf("10.0.%d.%d", subnet+10*full, number-full*subnetHosts)
+	full := max(number-1, 0) / hostsPerSubnet
+	return fmt.Sprintf("10.0.%d.%d", subnet+10*full, number-full*hostsPerSubnet)
 }

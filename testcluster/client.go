@@ -23,21 +23,21 @@ func (c *Cluster) Client(nodes ...int) *client.Client {
 	for k, i := range nodes {
 		addrs[k] = c.URL(i)
 	}
-	api, err := client.New(addrs, client.WithHTTPClient(&http.Client{Transport: c.transport()}))
+	api, err := client.New(addrs, client.WithHTTPClient(&http.Client{Transport: c.newHTTPTransport()}))
 	if err != nil {
 		c.t.Fatalf("testcluster: Client: %v", err)
 	}
 	return api
 }
 
-// URL returns the address of the API of node i, for the Servers of a worker.
+// URL returns the URL of node i's API, as needed for worker.Config.Servers.
 func (c *Cluster) URL(i int) string {
 	c.t.Helper()
 	return "http://" + aliasIP(c.member(i).number) + httpPort
 }
 
-// transport returns a transport whose idle connections are closed when the cluster ends.
-func (c *Cluster) transport() *http.Transport {
+// newHTTPTransport returns a transport whose idle connections are closed when the cluster ends.
+func (c *Cluster) newHTTPTransport() *http.Transport {
 	tr := &http.Transport{DialContext: c.dial}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -47,18 +47,18 @@ func (c *Cluster) transport() *http.Transport {
 
 // dial connects to a node from the simulated host on which that node's test clients run.
 func (c *Cluster) dial(ctx context.Context, _, addr string) (net.Conn, error) {
-	return c.dialFrom(ctx, addr, func(m *member) transport.Network { return c.net.Host(m.client, clientIP(m.number)) })
+	return c.dialFrom(ctx, addr, func(m *member) transport.Network { return c.net.Host(m.clientHost, clientIP(m.number)) })
 }
 
 // dialFrom connects to the node at addr. The callback chooses the simulated host from which to dial.
 func (c *Cluster) dialFrom(ctx context.Context, addr string, from func(*member) transport.Network) (net.Conn, error) {
 	host, port, _ := strings.Cut(addr, ":")
-	for _, m := range c.all() {
+	for _, m := range c.allMembers() {
 		if host != aliasIP(m.number) && host != m.ip() {
 			continue
 		}
 		conn, err := from(m).Dial(ctx, m.ip()+":"+port)
-		if err != nil || !m.https.Load() {
+		if err != nil || !m.usesHTTPS.Load() {
 			return conn, err
 		}
 		secured := tls.Client(conn, &tls.Config{InsecureSkipVerify: true}) // safe on a simulated network

@@ -21,34 +21,35 @@ import (
 
 // Cluster is a cluster in a synctest bubble. Create it with [Start].
 type Cluster struct {
-	t     testing.TB
-	opts  Options
-	net   *simnet.Net
-	rng   *rand.Rand
-	root  string
-	logs  *logs
-	notes journal
-	audit *invariant.Audit // nil with NoChecks
-	// services knows what the nodes' services own, and checks it unless NoChecks is set.
-	services       *invariant.Services
-	end            chan struct{}
-	background     sync.WaitGroup
-	lateOwnCalls   atomic.Int64 // calls of Own that were still running when the chain's next owner started
-	randomRuns     uint64       // calls of RandomFaults
-	warned         sync.Map     // the formats of the warnings that were logged
-	ports          sync.Map     // the set of ports on which services have listened
-	scorerPanicked atomic.Bool  // a panic of the scorer was reported
-	failedWait     atomic.Value // a string that describes the wait that timed out
-	standstill     *standstill
+	t          testing.TB
+	opts       Options
+	net        *simnet.Net
+	rng        *rand.Rand
+	rootDir    string
+	logs       *logs
+	journal    journal
+	invariants *invariant.Audit // nil with NoChecks
+	// ownerTracker tracks which service owns each chain, and checks the ownership invariants unless NoChecks
+	// is set.
+	ownerTracker    *invariant.Services
+	closing         chan struct{}
+	background      sync.WaitGroup
+	lateOwnCalls    atomic.Int64 // calls of Own that were still running when the chain's next owner started
+	randomFaultRuns uint64       // calls of RandomFaults
+	loggedWarnings  sync.Map     // the formats of the warnings that were logged
+	servicePorts    sync.Map     // the set of ports on which services have listened
+	scorerPanicked  atomic.Bool  // a panic of the scorer was reported
+	failedWait      atomic.Value // a string that describes the wait that timed out
+	standstill      *standstillDetector
 
-	checkedLeader int // the leader at the last call of checkOwners
+	leaderAtLastCheck int // the leader at the last call of checkOwners
 
-	mu         sync.Mutex // never held while waiting
-	members    []*member
-	workers    []*Worker
-	group      map[int]int // each node's side of the partition; nil = no partition
-	oneWay     [][2]int    // the one-way cuts, as node numbers {from, to}
-	transports []*http.Transport
+	mu            sync.Mutex // never held while waiting
+	members       []*member
+	workers       []*Worker
+	partitionSide map[int]int // each node's side of the partition; nil = no partition
+	oneWayCuts    [][2]int    // the one-way cuts, as node numbers {from, to}
+	transports    []*http.Transport
 }
 
 // Start starts a cluster in the test's bubble and waits until it has formed: there is a
@@ -67,24 +68,24 @@ func Start(t testing.TB, opts Options) *Cluster {
 	}
 	c := &Cluster{
 		t: t, opts: opts, net: simnet.New(opts.Seed), rng: rand.New(rand.NewPCG(uint64(opts.Seed), 1)),
-		root: t.TempDir(), logs: newLogs(opts.FullLogs), end: make(chan struct{}),
+		rootDir: t.TempDir(), logs: newLogs(opts.FullLogs), closing: make(chan struct{}),
 	}
-	c.services = invariant.NewServices(func(err error) {
+	c.ownerTracker = invariant.NewServices(func(err error) {
 		if !opts.NoChecks {
 			c.failf("%v", err)
 		}
 	})
-	c.services.OnLinger = c.reportLateOwn
+	c.ownerTracker.OnLinger = c.reportLateOwn
 	if !opts.NoChecks {
-		c.audit = invariant.NewAudit(func(err error) { c.failf("%v", err) })
+		c.invariants = invariant.NewAudit(func(err error) { c.failf("%v", err) })
 	}
 	c.standstill = watchStandstill(t.Name())
-	c.background.Go(c.watch)
+	c.background.Go(c.runPeriodicChecks)
 	t.Cleanup(c.close)
 	for range opts.Nodes {
 		c.newMember()
 	}
-	for _, m := range c.all() {
+	for _, m := range c.allMembers() {
 		c.launch(m)
 	}
 	c.Settle()
@@ -92,7 +93,7 @@ func Start(t testing.TB, opts Options) *Cluster {
 		c.applyReplicatedConfig()
 		c.Settle()
 	}
-	c.logs.takeWarnings() // nodes warn until they have found each other
+	c.logs.takeWarnings() // discard the warnings that nodes log while they look for each other
 	return c
 }
 
@@ -115,19 +116,19 @@ func (c *Cluster) applyReplicatedConfig() {
 func (c *Cluster) close() {
 	defer c.standstill.ended.Store(true)
 	c.CheckSame()
-	c.checkEnds()
+	c.checkUnexpectedExits()
 	c.checkScorer()
 	c.logs.freeze()
-	close(c.end)
+	close(c.closing)
 	c.background.Wait()
 	state := ""
 	if c.t.Failed() {
-		state = c.describe()
+		state = c.describeState()
 	}
 	for _, w := range c.Workers() {
-		w.end()
+		w.killIfRunning()
 	}
-	for _, m := range c.all() {
+	for _, m := range c.allMembers() {
 		c.kill(m)
 		m.disk.resume(errPowerOff) // a node that ended by itself may still have hanging writes
 	}
@@ -137,24 +138,24 @@ func (c *Cluster) close() {
 	c.net.Close()
 	time.Sleep(time.Minute) // let the remaining timers of libraries expire
 	if c.t.Failed() {
-		c.t.Logf("testcluster, with the seed %d:\n%s%s%s", c.opts.Seed, state, &c.notes, c.logs)
-		if c.randomRuns > 0 {
+		c.t.Logf("testcluster, with the seed %d:\n%s%s%s", c.opts.Seed, state, &c.journal, c.logs)
+		if c.randomFaultRuns > 0 {
 			c.t.Logf("to repeat these faults, keep Options.Seed at %d, and run this; the timing differs in each run:\n"+
 				"go test -count 10 -failfast -run %s", c.opts.Seed, shell.Word(runPattern(c.t.Name())))
 		}
 	}
 }
 
-// watch runs the periodic checks until the cluster ends: each term has one leader, no node reports differing
-// states, chains find owners, and the scorer has not panicked. It also tells the standstill detector that
-// simulated time is passing.
-func (c *Cluster) watch() {
-	const every = 200 * time.Millisecond // a third of the shortest possible time as leader
+// runPeriodicChecks runs the periodic checks until the cluster ends: each term has one leader, no node
+// reports differing states, chains find owners, and the scorer has not panicked. It also tells the
+// standstill detector that simulated time is passing.
+func (c *Cluster) runPeriodicChecks() {
+	const every = 200 * time.Millisecond // short enough to see even a brief leader several times
 	ticker := time.NewTicker(every)
 	defer ticker.Stop()
 	for seen := newLeaderTerms(); ; {
 		select {
-		case <-c.end:
+		case <-c.closing:
 			return
 		case <-ticker.C:
 		}
@@ -163,14 +164,14 @@ func (c *Cluster) watch() {
 		if c.opts.NoChecks {
 			continue
 		}
-		claims := map[string]claim{}
-		for _, m := range c.all() {
+		claims := map[string]leaderClaim{}
+		for _, m := range c.allMembers() {
 			if s, ok := m.status(); ok && s.IsLeader {
-				claims[m.name] = claim{s.ClusterID, s.Term}
+				claims[m.name] = leaderClaim{s.ClusterID, s.Term}
 			}
 		}
-		c.audit.Report(seen.observe(claims))
-		c.audit.Report(c.checkDivergence())
+		c.invariants.Report(seen.observe(claims))
+		c.invariants.Report(c.checkDivergence())
 		c.checkOwners()
 	}
 }
@@ -178,7 +179,7 @@ func (c *Cluster) watch() {
 // checkDivergence returns an error if a node reports that the servers' states differ. Either the states do
 // differ or the report is false, and both are bugs.
 func (c *Cluster) checkDivergence() error {
-	for _, m := range c.all() {
+	for _, m := range c.allMembers() {
 		if a := m.lastAgent(); a != nil && a.Node() != nil {
 			if found := a.Node().Comparison(); found.Advice != "" {
 				return fmt.Errorf("same-state: node %s reports at index %d that states differ: %v, undecided %v", m.name, found.Index, found.Differ, found.Undecided)
@@ -189,12 +190,12 @@ func (c *Cluster) checkDivergence() error {
 }
 
 // Len returns the number of nodes, running or not.
-func (c *Cluster) Len() int { return len(c.all()) }
+func (c *Cluster) Len() int { return len(c.allMembers()) }
 
 // Nodes returns the numbers of all nodes, running or not.
 func (c *Cluster) Nodes() []int {
 	var all []int
-	for _, m := range c.all() {
+	for _, m := range c.allMembers() {
 		all = append(all, m.number)
 	}
 	return all
@@ -209,7 +210,7 @@ func (c *Cluster) ID(i int) placement.NodeID { return placement.NodeID(c.member(
 // Number returns the number of the node with that id.
 func (c *Cluster) Number(id placement.NodeID) int {
 	c.t.Helper()
-	for _, m := range c.all() {
+	for _, m := range c.allMembers() {
 		if m.name == string(id) {
 			return m.number
 		}
@@ -228,7 +229,7 @@ func (c *Cluster) View(i int) *fsm.View { return c.member(i).view() }
 // several, it returns the one with the highest term.
 func (c *Cluster) Leader() int {
 	leader, term := 0, uint64(0)
-	for _, m := range c.all() {
+	for _, m := range c.allMembers() {
 		if s, ok := m.status(); ok && s.IsLeader && s.Term > term {
 			leader, term = m.number, s.Term
 		}
@@ -254,7 +255,7 @@ func (c *Cluster) Decisions() []placement.Record {
 // newestView returns the view with the highest index.
 func (c *Cluster) newestView() *fsm.View {
 	newest := fsm.New().View()
-	for _, m := range c.all() {
+	for _, m := range c.allMembers() {
 		if v := m.view(); v.Index > newest.Index {
 			newest = v
 		}
@@ -262,8 +263,8 @@ func (c *Cluster) newestView() *fsm.View {
 	return newest
 }
 
-// all returns the nodes by number.
-func (c *Cluster) all() []*member {
+// allMembers returns all nodes, running or not, in the order of their numbers.
+func (c *Cluster) allMembers() []*member {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.members[:len(c.members):len(c.members)]
@@ -272,7 +273,7 @@ func (c *Cluster) all() []*member {
 // member returns node i, or fails the test if there is none.
 func (c *Cluster) member(i int) *member {
 	c.t.Helper()
-	all := c.all()
+	all := c.allMembers()
 	if i == 0 {
 		c.t.Fatalf("testcluster: there is no node 0: nodes are numbered from 1 to %d; "+
 			"Leader and Owner return 0 while there is none, unlike WaitLeader and WaitOwner", len(all))
@@ -283,12 +284,12 @@ func (c *Cluster) member(i int) *member {
 	return all[i-1]
 }
 
-// Connected reports whether two nodes can reach each other: no partition separates them,
-// and neither is paused. Ask it before the servers of your adapter pass data from one to the other.
+// Connected reports whether two nodes can reach each other: no partition separates them, and neither is
+// paused. If your test simulates database servers, let them exchange data only while Connected is true.
 func (c *Cluster) Connected(i, j int) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.group[i] == c.group[j] && !c.members[i-1].paused && !c.members[j-1].paused
+	return c.partitionSide[i] == c.partitionSide[j] && !c.members[i-1].paused && !c.members[j-1].paused
 }
 
 // Ports of every node.

@@ -23,11 +23,13 @@ const (
 	decisionsShown = 6
 )
 
-// describeTimeout limits the API calls of describe, in fake time, because the node or the test's scorer may hang.
+// describeTimeout limits the API calls of describeState, in fake time, because the node or the test's
+// scorer may hang.
 const describeTimeout = 20 * time.Second
 
-// describe formats the state for a failed test, in the words of the commands status and chain explain.
-func (c *Cluster) describe() string {
+// describeState formats the cluster's state for a failed test, much as "holdfast status" and "holdfast
+// chain explain" would.
+func (c *Cluster) describeState() string {
 	ctx, cancel := context.WithTimeout(context.Background(), describeTimeout)
 	defer cancel()
 	var b strings.Builder
@@ -79,7 +81,7 @@ func (c *Cluster) describe() string {
 func (c *Cluster) describeFaults(b *strings.Builder) (reachable int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.group) > 0 || len(c.oneWay) > 0 {
+	if len(c.partitionSide) > 0 || len(c.oneWayCuts) > 0 {
 		b.WriteString("  the network is still cut: the test has not called Heal\n")
 	}
 	for _, m := range c.members {
@@ -88,14 +90,14 @@ func (c *Cluster) describeFaults(b *strings.Builder) (reachable int) {
 			fmt.Fprintf(b, "  node %s is not running\n", m.name)
 		case m.paused:
 			fmt.Fprintf(b, "  node %s is still paused: the test has not called Resume\n", m.name)
-		case m.disk.stalled():
+		case m.disk.isStalled():
 			fmt.Fprintf(b, "  the disk of node %s still hangs: the test has not called MendDisk\n", m.name)
 		default:
 			reachable = m.number
 		}
 	}
 	for _, w := range c.workers {
-		if w.Running() && (w.paused() || len(w.cuts) > 0) {
+		if w.Running() && (w.paused() || len(w.cutLinks) > 0) {
 			fmt.Fprintf(b, "  worker %s is still paused or cut off: the test has not called Resume or Heal\n", w)
 		}
 	}
@@ -105,7 +107,7 @@ func (c *Cluster) describeFaults(b *strings.Builder) (reachable int) {
 // describeServices writes where the test's services can be dialed.
 func (c *Cluster) describeServices(b *strings.Builder) {
 	var ports []string
-	for port := range c.ports.Range {
+	for port := range c.servicePorts.Range {
 		ports = append(ports, fmt.Sprint(port))
 	}
 	slices.Sort(ports)
@@ -131,7 +133,7 @@ func (c *Cluster) chainsByRelevance(v *fsm.View) []*placement.Chain {
 		}
 		return true
 	})
-	// A chain that has just moved is the likeliest to wait for a cooldown or a ban.
+	// Show recently moved chains first: their cooldown or return ban may be what the test is waiting for.
 	slices.SortStableFunc(healthy, func(a, b *placement.Chain) int {
 		return cmp.Compare(b.LastRebalance, a.LastRebalance)
 	})

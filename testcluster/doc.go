@@ -23,23 +23,24 @@
 //
 // [Options].Service runs your whole service with each node, on its simulated [Host], and [Cluster.Dial]
 // reaches it. If you need no network, just set Own in [Options].Config. [Cluster.WaitOwner] returns the
-// node whose service owns a chain. The cluster checks in true time that no chain ever has two
-// owners, that tokens grow, and that a chain does not stay without an owner if it can have one.
-// It logs a call of Own that still runs when its successor starts; see [Options].StrictOwners.
+// node whose service owns a chain. The cluster checks, by a clock without skew, that no chain ever has two
+// owners, that tokens grow, and that a chain does not stay without an owner if it can have one. It logs a
+// call of Own that still runs when its successor starts; see [Options].StrictOwners.
 //
 // # Adapters
 //
 // Set Adapter in [Options].Config to test software that replicates itself. For a database,
-// [Cluster.WaitOwner] returns the node whose copy lets clients in, and Settle waits for that, and until the
-// members are the holders. Servers that do not run in [Options].Service outlive their node, so end them
-// before [Cluster.Kill] if the machine loses power, and let them talk only while [Cluster.Connected].
+// [Cluster.WaitOwner] returns the node whose copy lets clients in, which is the primary. Settle waits for a
+// primary, and until the replica set matches the holders. Faults do not reach database servers that run
+// outside [Options].Service. To simulate a power loss, stop them before [Cluster.Kill], and let them
+// communicate only while [Cluster.Connected] is true.
 //
 // # Workers
 //
 // [Cluster.CreatePool] creates a pool, and [Cluster.StartWorker] starts a process of your service in it.
 // The test can stop, kill, pause and cut off a [Worker]. [Cluster.WaitWorker] returns the one that owns a
 // chain. The cluster checks that tokens grow, and that no chain has two owners unless its pool has
-// on_silence continue. Settle waits until all chains have one.
+// on_silence continue. Settle waits until all chains have an owner.
 //
 // # Invariants
 //

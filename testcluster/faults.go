@@ -7,7 +7,7 @@ import "time"
 // replaces the previous partition. Clients and workers can reach every node.
 func (c *Cluster) Partition(groups ...[]int) {
 	c.t.Helper()
-	c.note("Partition %v", groups)
+	c.journalf("Partition %v", groups)
 	group := map[int]int{}
 	for g, nodes := range groups {
 		for _, i := range nodes {
@@ -16,7 +16,7 @@ func (c *Cluster) Partition(groups ...[]int) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.group = group
+	c.partitionSide = group
 	c.applyCuts()
 }
 
@@ -24,23 +24,23 @@ func (c *Cluster) Partition(groups ...[]int) {
 // other direction is not affected.
 func (c *Cluster) CutOneWay(from, to int) {
 	c.t.Helper()
-	c.note("CutOneWay from n%d to n%d", from, to)
+	c.journalf("CutOneWay from n%d to n%d", from, to)
 	way := [2]int{c.member(from).number, c.member(to).number}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.oneWay = append(c.oneWay, way)
+	c.oneWayCuts = append(c.oneWayCuts, way)
 	c.applyCuts()
 }
 
-// Heal ends the partition and all one-way cuts, also those of workers. Stalled data arrives.
-// Delays and losses stay.
+// Heal ends the partition and all one-way cuts, including those of workers. Data that they held up is
+// delivered. The settings of [Cluster.Delay] and [Cluster.Loss] stay in effect.
 func (c *Cluster) Heal() {
-	c.note("Heal")
+	c.journalf("Heal")
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.group, c.oneWay = nil, nil
+	c.partitionSide, c.oneWayCuts = nil, nil
 	for _, w := range c.workers {
-		clear(w.cuts)
+		clear(w.cutLinks)
 	}
 	c.applyCuts()
 }
@@ -49,18 +49,18 @@ func (c *Cluster) Heal() {
 // nodes or clients. Unlike in a stopped process, its timers continue.
 func (c *Cluster) Pause(i int) {
 	c.t.Helper()
-	c.note("Pause n%d", i)
-	c.pause(i, true)
+	c.journalf("Pause n%d", i)
+	c.setPaused(i, true)
 }
 
 // Resume ends the pause of node i: its writes complete, and stalled data arrives.
 func (c *Cluster) Resume(i int) {
 	c.t.Helper()
-	c.note("Resume n%d", i)
-	c.pause(i, false)
+	c.journalf("Resume n%d", i)
+	c.setPaused(i, false)
 }
 
-func (c *Cluster) pause(i int, paused bool) {
+func (c *Cluster) setPaused(i int, paused bool) {
 	c.t.Helper()
 	m := c.member(i)
 	if paused {
@@ -79,10 +79,10 @@ func (c *Cluster) applyCuts() {
 	c.net.Heal()
 	for _, a := range c.members {
 		if a.paused {
-			c.net.Cut(a.name, a.client)
+			c.net.Cut(a.name, a.clientHost)
 		}
 		for _, b := range c.members[a.number:] {
-			if c.group[a.number] != c.group[b.number] || a.paused || b.paused {
+			if c.partitionSide[a.number] != c.partitionSide[b.number] || a.paused || b.paused {
 				c.net.Cut(a.name, b.name)
 			}
 		}
@@ -90,24 +90,23 @@ func (c *Cluster) applyCuts() {
 	for _, w := range c.workers {
 		w.applyCuts()
 	}
-	for _, way := range c.oneWay {
+	for _, way := range c.oneWayCuts {
 		c.net.CutOneWay(c.members[way[0]-1].name, c.members[way[1]-1].name)
 	}
 }
 
-// StallDisk makes writes below the data directory of node i hang until MendDisk, or until
-// the node is killed. A node whose log hangs for longer than its write limit ends by
-// itself; see Ended.
+// StallDisk makes writes below the data directory of node i hang until MendDisk, or until the node is
+// killed. A node exits if a write to its Raft log hangs for too long; see [Cluster.Ended].
 func (c *Cluster) StallDisk(i int) {
 	c.t.Helper()
-	c.note("StallDisk n%d", i)
+	c.journalf("StallDisk n%d", i)
 	c.member(i).disk.stall()
 }
 
 // MendDisk lets the writes of node i continue.
 func (c *Cluster) MendDisk(i int) {
 	c.t.Helper()
-	c.note("MendDisk n%d", i)
+	c.journalf("MendDisk n%d", i)
 	c.member(i).disk.resume(nil)
 }
 
@@ -115,14 +114,14 @@ func (c *Cluster) MendDisk(i int) {
 // clock, and the clock from which a leader derives cluster time. Timers are not affected.
 func (c *Cluster) Skew(i int, by time.Duration) {
 	c.t.Helper()
-	c.note("Skew the clocks of n%d by %v", i, by)
-	c.member(i).clock.add(by)
+	c.journalf("Skew the clocks of n%d by %v", i, by)
+	c.member(i).clock.addSkew(by)
 }
 
 // Delay sets the one-way delay between nodes i and j.
 func (c *Cluster) Delay(i, j int, d time.Duration) {
 	c.t.Helper()
-	c.note("Delay between n%d and n%d: %v", i, j, d)
+	c.journalf("Delay between n%d and n%d: %v", i, j, d)
 	c.net.Delay(c.member(i).name, c.member(j).name, d)
 }
 
@@ -130,8 +129,8 @@ func (c *Cluster) Delay(i, j int, d time.Duration) {
 // streams. 0 removes the limit.
 func (c *Cluster) Throttle(i, bitsPerSecond int) {
 	c.t.Helper()
-	c.note("Throttle n%d: %d bit/s", i, bitsPerSecond)
-	for _, other := range c.all() {
+	c.journalf("Throttle n%d: %d bit/s", i, bitsPerSecond)
+	for _, other := range c.allMembers() {
 		if other != c.member(i) {
 			c.net.Throttle(c.member(i).name, other.name, bitsPerSecond)
 		}
@@ -142,7 +141,7 @@ func (c *Cluster) Throttle(i, bitsPerSecond int) {
 // packets; streams are not affected.
 func (c *Cluster) Loss(i, j int, chance float64) {
 	c.t.Helper()
-	c.note("Loss between n%d and n%d: %.2g", i, j, chance)
+	c.journalf("Loss between n%d and n%d: %.2g", i, j, chance)
 	c.net.Loss(c.member(i).name, c.member(j).name, chance)
 }
 

@@ -7,23 +7,23 @@ import (
 	"time"
 )
 
-// disk controls a node's writes below its data directory.
+// disk simulates a slow or hanging disk for the writes to a node's data directory.
 type disk struct {
-	mu      sync.Mutex
-	hang    chan struct{} // closed when the disk works again; nil while it works
-	hangErr error         // error of hanging writes after their process was killed
+	mu         sync.Mutex
+	stallEnded chan struct{} // closed when the disk works again; nil while it works
+	stallErr   error         // error of hanging writes after their process was killed
 
-	takes atomic.Int64 // nanoseconds per write
+	writeLatency atomic.Int64 // nanoseconds per write
 }
 
 // errPowerOff is the error of writes that were interrupted by a kill.
 var errPowerOff = errors.New("the process was killed during the write")
 
-// wait blocks while the disk hangs, and for the time of a write.
-func (d *disk) wait() error {
-	time.Sleep(time.Duration(d.takes.Load()))
+// delayWrite sleeps for the disk's write latency, and then blocks for as long as the disk is stalled.
+func (d *disk) delayWrite() error {
+	time.Sleep(time.Duration(d.writeLatency.Load()))
 	d.mu.Lock()
-	hang := d.hang
+	hang := d.stallEnded
 	d.mu.Unlock()
 	if hang == nil {
 		return nil
@@ -31,15 +31,15 @@ func (d *disk) wait() error {
 	<-hang
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.hangErr
+	return d.stallErr
 }
 
 // stall makes writes hang.
 func (d *disk) stall() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.hang == nil {
-		d.hang = make(chan struct{})
+	if d.stallEnded == nil {
+		d.stallEnded = make(chan struct{})
 	}
 }
 
@@ -47,10 +47,10 @@ func (d *disk) stall() {
 func (d *disk) resume(hangErr error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.hangErr = hangErr
-	if d.hang != nil {
-		close(d.hang)
-		d.hang = nil
+	d.stallErr = hangErr
+	if d.stallEnded != nil {
+		close(d.stallEnded)
+		d.stallEnded = nil
 	}
 }
 
@@ -60,13 +60,13 @@ type skewedClock struct {
 	skew time.Duration
 }
 
-func (w *skewedClock) add(d time.Duration) {
+func (w *skewedClock) addSkew(d time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.skew += d
 }
 
-func (w *skewedClock) wall() time.Time {
+func (w *skewedClock) wallTime() time.Time {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return time.Now().Add(w.skew)
@@ -76,11 +76,11 @@ func (w *skewedClock) wall() time.Time {
 func leaseClock() time.Duration { return time.Duration(time.Now().UnixNano()) }
 
 // elapsed returns the machine's monotonic time.
-func (w *skewedClock) elapsed() time.Duration { return time.Duration(w.wall().UnixNano()) }
+func (w *skewedClock) elapsed() time.Duration { return time.Duration(w.wallTime().UnixNano()) }
 
-// stalled reports whether writes hang.
-func (d *disk) stalled() bool {
+// isStalled reports whether writes hang.
+func (d *disk) isStalled() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.hang != nil
+	return d.stallEnded != nil
 }

@@ -4,24 +4,26 @@ import "fmt"
 
 // leaderTerms records which node was the leader in which term.
 type leaderTerms struct {
-	before   map[string]claim // by node, at the last observation
-	leaderOf map[claim]string
+	previousClaims map[string]leaderClaim // by node, at the last observation
+	leaderOf       map[leaderClaim]string
 }
 
-// claim is a term that a node claims to lead. Each cluster counts its own terms.
-type claim struct {
+// leaderClaim is a term that a node claims to lead. Each cluster counts its own terms.
+type leaderClaim struct {
 	cluster string
 	term    uint64
 }
 
-func newLeaderTerms() *leaderTerms { return &leaderTerms{map[string]claim{}, map[claim]string{}} }
+func newLeaderTerms() *leaderTerms {
+	return &leaderTerms{map[string]leaderClaim{}, map[leaderClaim]string{}}
+}
 
-// observe checks the current claims, by node. A claim counts only if it is made in two
-// consecutive observations, because a node that steps down learns the new term slightly
-// before it knows that it is not the leader.
-func (r *leaderTerms) observe(claims map[string]claim) error {
-	before := r.before
-	r.before = claims
+// observe takes the terms that nodes now claim to lead, and returns an error if two nodes have led the same
+// term. A claim counts only if two consecutive calls see it, because a leader that steps down briefly
+// reports the new term while it still believes that it leads.
+func (r *leaderTerms) observe(claims map[string]leaderClaim) error {
+	before := r.previousClaims
+	r.previousClaims = claims
 	for node, now := range claims {
 		if before[node] != now {
 			continue

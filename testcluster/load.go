@@ -17,10 +17,10 @@ import (
 	"github.com/holdfast-cluster/holdfast/api/client"
 )
 
-// load is a set of clients that write continuously, each to its own chain, and record what
+// writeWorkload is a set of clients that write continuously, each to its own chain, and record what
 // was acknowledged. Every write is conditional on the previous one, so a write whose
 // outcome is unknown cannot be applied late and undo another.
-type load struct {
+type writeWorkload struct {
 	c       *Cluster
 	cancel  context.CancelFunc
 	clients sync.WaitGroup
@@ -35,33 +35,33 @@ type writer struct {
 	chain  string
 	copies int
 
-	sent       int            // the number of the last write
-	generation uint64         // the last known generation of the spec
-	ackedSpec  int            // the last write of the spec that was acknowledged
-	sum        string         // the last known SHA-256 of the content
-	stored     int            // the last write of the content that was acknowledged
-	bodies     map[string]int // hash → number of each content that was sent
-	timeout    time.Duration  // 0 = failed writes are allowed
+	lastWriteSeq    int            // the number of the last write
+	generation      uint64         // the last known generation of the spec
+	ackedSpecSeq    int            // the last write of the spec that was acknowledged
+	contentHash     string         // the last known SHA-256 of the content
+	ackedContentSeq int            // the last write of the content that was acknowledged
+	seqByHash       map[string]int // hash → number of each content that was sent
+	timeout         time.Duration  // 0 = failed writes are allowed
 }
 
 // startLoad starts clients that write through all nodes. If timeout is set, every write
 // must be acknowledged within it, including retries.
-func (c *Cluster) startLoad(seed int64, count int, timeout time.Duration) *load {
+func (c *Cluster) startLoad(seed int64, count int, timeout time.Duration) *writeWorkload {
 	t := c.t
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
-	l := &load{c: c, cancel: cancel}
+	l := &writeWorkload{c: c, cancel: cancel}
 	for k := range count {
 		rng := rand.New(rand.NewPCG(uint64(seed), uint64(100+k)))
 		nodes := c.Nodes()
 		rng.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
 		w := &writer{
 			t: t, api: c.Client(nodes...), rng: rng, chain: fmt.Sprintf("testcluster-%d", k),
-			copies: min(3, c.Len()), bodies: map[string]int{}, timeout: timeout,
+			copies: min(3, c.Len()), seqByHash: map[string]int{}, timeout: timeout,
 		}
-		w.put(ctx)
-		w.store(ctx) // unconditional, since there is no content yet
-		if w.ackedSpec == 0 || w.stored == 0 {
+		w.writeSpec(ctx)
+		w.writeContent(ctx) // unconditional, since there is no content yet
+		if w.ackedSpecSeq == 0 || w.ackedContentSeq == 0 {
 			t.Fatalf("cannot create chain %s with content", w.chain)
 		}
 		l.writers = append(l.writers, w)
@@ -71,7 +71,7 @@ func (c *Cluster) startLoad(seed int64, count int, timeout time.Duration) *load 
 }
 
 // stop stops the clients and waits for them.
-func (l *load) stop() {
+func (l *writeWorkload) stop() {
 	l.cancel()
 	l.clients.Wait()
 }
@@ -82,9 +82,9 @@ func (w *writer) run(ctx context.Context) {
 		case 0:
 			w.read(ctx)
 		case 1:
-			w.store(ctx)
+			w.writeContent(ctx)
 		default:
-			w.put(ctx)
+			w.writeSpec(ctx)
 		}
 		select {
 		case <-ctx.Done():
@@ -96,42 +96,42 @@ func (w *writer) run(ctx context.Context) {
 // callTimeout limits the duration of one call.
 const callTimeout = 20 * time.Second
 
-// put changes the spec of the chain.
-func (w *writer) put(ctx context.Context) {
-	w.sent++
+// writeSpec changes the spec of the chain.
+func (w *writer) writeSpec(ctx context.Context) {
+	w.lastWriteSeq++
 	callCtx, cancel := context.WithTimeout(ctx, max(callTimeout, w.timeout))
 	defer cancel()
 	option := client.CreateOnly()
 	if w.generation != 0 {
 		option = client.IfGeneration(w.generation)
 	}
-	spec := api.Spec{Desired: &w.copies, Labels: map[string]string{"sent": strconv.Itoa(w.sent)}}
+	spec := api.Spec{Desired: &w.copies, Labels: map[string]string{"sent": strconv.Itoa(w.lastWriteSeq)}}
 	got, err := w.api.PutChain(callCtx, w.chain, spec, option)
 	if err == nil {
-		w.generation, w.ackedSpec = got.Generation, w.sent
+		w.generation, w.ackedSpecSeq = got.Generation, w.lastWriteSeq
 		return
 	}
 	w.handleFailedWrite(ctx, "spec", err)
 }
 
-// store changes the content of the chain.
-func (w *writer) store(ctx context.Context) {
-	w.sent++
+// writeContent changes the content of the chain.
+func (w *writer) writeContent(ctx context.Context) {
+	w.lastWriteSeq++
 	data := make([]byte, 1+w.rng.IntN(20_000))
 	for i := range data {
 		data[i] = byte(w.rng.Uint32())
 	}
 	sum := fmt.Sprintf("%x", sha256.Sum256(data))
-	w.bodies[sum] = w.sent
+	w.seqByHash[sum] = w.lastWriteSeq
 	callCtx, cancel := context.WithTimeout(ctx, max(callTimeout, w.timeout))
 	defer cancel()
 	option := client.Within(5 * time.Second)
-	if w.sum != "" {
-		option = client.IfSHA256(w.sum)
+	if w.contentHash != "" {
+		option = client.IfSHA256(w.contentHash)
 	}
 	_, err := w.api.PutContent(callCtx, w.chain, bytes.NewReader(data), int64(len(data)), option)
 	if err == nil {
-		w.sum, w.stored = sum, w.sent
+		w.contentHash, w.ackedContentSeq = sum, w.lastWriteSeq
 		return
 	}
 	w.handleFailedWrite(ctx, "content", err)
@@ -143,7 +143,7 @@ func (w *writer) handleFailedWrite(ctx context.Context, what string, err error) 
 		return
 	}
 	if w.timeout > 0 {
-		w.t.Errorf("write %d, the %s of chain %s: %v", w.sent, what, w.chain, err)
+		w.t.Errorf("write %d, the %s of chain %s: %v", w.lastWriteSeq, what, w.chain, err)
 	}
 	w.read(ctx)
 }
@@ -155,7 +155,7 @@ func (w *writer) read(ctx context.Context) {
 	defer cancel()
 	got, err := w.api.Chain(callCtx, w.chain, client.At(api.Linearizable))
 	if p, answered := errors.AsType[*api.Problem](err); answered && p.Code == api.UnknownChain {
-		w.t.Errorf("chain %s is gone: write %d was acknowledged", w.chain, w.ackedSpec)
+		w.t.Errorf("chain %s is gone: write %d was acknowledged", w.chain, w.ackedSpecSeq)
 	}
 	if err != nil {
 		return
@@ -166,26 +166,27 @@ func (w *writer) read(ctx context.Context) {
 // verify fails the test if the chain that was read lacks an acknowledged write. Otherwise the writer bases its
 // next conditional writes on what was read.
 func (w *writer) verify(got *api.Chain) {
-	if spec, _ := strconv.Atoi(got.Spec.Labels["sent"]); spec < w.ackedSpec {
-		w.t.Errorf("chain %s shows write %d of its spec: write %d was acknowledged", w.chain, spec, w.ackedSpec)
+	if spec, _ := strconv.Atoi(got.Spec.Labels["sent"]); spec < w.ackedSpecSeq {
+		w.t.Errorf("chain %s shows write %d of its spec: write %d was acknowledged", w.chain, spec, w.ackedSpecSeq)
 	} else {
-		w.generation, w.ackedSpec = got.Generation, spec
+		w.generation, w.ackedSpecSeq = got.Generation, spec
 	}
 	stored, sum := 0, ""
 	if got.Content != nil {
 		sum = got.Content.SHA256
-		stored = w.bodies[sum]
+		stored = w.seqByHash[sum]
 	}
-	if stored < w.stored {
-		w.t.Errorf("chain %s shows write %d of its content, %q: write %d was acknowledged", w.chain, stored, sum, w.stored)
+	if stored < w.ackedContentSeq {
+		w.t.Errorf("chain %s shows write %d of its content, %q: write %d was acknowledged",
+			w.chain, stored, sum, w.ackedContentSeq)
 	} else {
-		w.sum, w.stored = sum, stored
+		w.contentHash, w.ackedContentSeq = sum, stored
 	}
 }
 
-// check fails the test unless every acknowledged write is there and every running node
+// checkNoWriteLost fails the test unless every acknowledged write is there and every running node
 // returns the same content.
-func (l *load) check() {
+func (l *writeWorkload) checkNoWriteLost() {
 	c := l.c
 	c.t.Helper()
 	for _, w := range l.writers {
@@ -199,15 +200,15 @@ func (l *load) check() {
 			if !c.Running(i) {
 				continue
 			}
-			if sum, err := c.contentSum(i, w.chain); err != nil || sum != w.sum {
-				c.failf("chain %s through node %d has the hash %q, not %q: %v", w.chain, i, sum, w.sum, err)
+			if sum, err := c.contentHash(i, w.chain); err != nil || sum != w.contentHash {
+				c.failf("chain %s through node %d has the hash %q, not %q: %v", w.chain, i, sum, w.contentHash, err)
 			}
 		}
 	}
 }
 
-// contentSum returns the hash of the content that node i returns for a chain.
-func (c *Cluster) contentSum(i int, chain string) (string, error) {
+// contentHash returns the hash of the content that node i returns for a chain.
+func (c *Cluster) contentHash(i int, chain string) (string, error) {
 	content, err := c.Client(i).Content(c.t.Context(), chain)
 	if err != nil {
 		return "", err
@@ -218,7 +219,7 @@ func (c *Cluster) contentSum(i int, chain string) (string, error) {
 }
 
 // deleteChains deletes the chains of the clients.
-func (l *load) deleteChains() {
+func (l *writeWorkload) deleteChains() {
 	for _, w := range l.writers {
 		if _, err := w.api.DeleteChain(l.c.t.Context(), w.chain, "the random faults have ended"); err != nil {
 			l.c.failf("delete chain %s: %v", w.chain, err)

@@ -11,12 +11,12 @@ import (
 
 // How many lines are kept. The cause of a failure is usually in the last ones.
 const (
-	logLinesFew = 12
-	warningsMax = 6
-	logLinesMax = 4000
+	logLinesDefault = 12
+	warningsMax     = 6
+	logLinesMax     = 4000
 )
 
-const logVariable = "HOLDFAST_TEST_LOG"
+const logEnvVar = "HOLDFAST_TEST_LOG"
 
 // libraryLogLine matches the log lines of the Raft and gossip libraries.
 var libraryLogLine = regexp.MustCompile(` logger=(raft|raft-net|snapshot|gossip)\b`)
@@ -26,30 +26,30 @@ var warningLogLine = regexp.MustCompile(` level=(WARN|ERROR) msg=("[^"]*"|\S*)`)
 
 // logs keeps the last log lines of all nodes in one sequence.
 type logs struct {
-	full bool // see Options.FullLogs
+	verbose bool // see Options.FullLogs
 
-	mu     sync.Mutex
-	lines  []string // a ring buffer when it is full
-	next   int
-	frozen bool
+	mu        sync.Mutex
+	lines     []string // a ring buffer when it is full
+	nextIndex int
+	frozen    bool
 	// warnings has the latest line for each distinct warning or error, oldest first. They are kept apart because a
 	// long wait would push them out of the ring buffer.
 	warnings []string
 }
 
-func newLogs(full bool) *logs { return &logs{full: full || os.Getenv(logVariable) != ""} }
+func newLogs(full bool) *logs { return &logs{verbose: full || os.Getenv(logEnvVar) != ""} }
 
 // Write implements io.Writer. slog writes whole lines.
 func (l *logs) Write(line []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	most := logLinesFew
-	if l.full {
+	most := logLinesDefault
+	if l.verbose {
 		most = logLinesMax
 	}
 	switch {
-	case !l.full && (l.frozen || libraryLogLine.Match(line)):
-	case !l.full && warningLogLine.Match(line):
+	case !l.verbose && (l.frozen || libraryLogLine.Match(line)):
+	case !l.verbose && warningLogLine.Match(line):
 		text, _, _ := strings.Cut(strings.TrimSpace(string(line)), " stack=") // checkScorer prints the stack
 		message := warningLogLine.FindString(text)
 		l.warnings = slices.DeleteFunc(l.warnings, func(old string) bool { return strings.Contains(old, message) })
@@ -57,8 +57,8 @@ func (l *logs) Write(line []byte) (int, error) {
 	case len(l.lines) < most:
 		l.lines = append(l.lines, string(line))
 	default:
-		l.lines[l.next] = string(line)
-		l.next = (l.next + 1) % most
+		l.lines[l.nextIndex] = string(line)
+		l.nextIndex = (l.nextIndex + 1) % most
 	}
 	return len(line), nil
 }
@@ -85,21 +85,21 @@ func (l *logs) String() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	heading := "the nodes' logs:\n"
-	if !l.full {
-		heading = "the nodes' last log lines (" + logVariable + "=info shows all, and those of raft and gossip):\n"
+	if !l.verbose {
+		heading = "the nodes' last log lines (" + logEnvVar + "=info shows all, and those of raft and gossip):\n"
 	}
-	return heading + strings.Join(slices.Concat(l.lines[l.next:], l.lines[:l.next]), "")
+	return heading + strings.Join(slices.Concat(l.lines[l.nextIndex:], l.lines[:l.nextIndex]), "")
 }
 
 // logger returns the logger of a node. HOLDFAST_TEST_LOG sets its level; default info.
 func (l *logs) logger(node string) *slog.Logger {
 	var level slog.Level
-	if err := level.UnmarshalText([]byte(os.Getenv(logVariable))); err != nil {
+	if err := level.UnmarshalText([]byte(os.Getenv(logEnvVar))); err != nil {
 		level = slog.LevelInfo
 	}
 	shorten := func(_ []string, a slog.Attr) slog.Attr {
 		if a.Key == slog.TimeKey && a.Value.Kind() == slog.KindTime {
-			return slog.String(a.Key, formatElapsed(a.Value.Time())) // as in the list of faults
+			return slog.String(a.Key, formatElapsed(a.Value.Time())) // the same format as in the journal
 		}
 		return a
 	}

@@ -22,50 +22,50 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// member is a machine. Its disk and address outlive its processes.
+// member is the simulated machine of one node. Its disk and address survive restarts of the node's process.
 type member struct {
 	number          int
 	name            string
-	client          string // name of the simulated host from which test clients connect to this node
+	clientHost      string // name of the simulated host from which test clients connect to this node
 	dir             string
 	zone            string
 	rack            string
 	bootstrapExpect int // its BootstrapExpect; 0 = it is not a bootstrap server, and joins
 
-	address atomic.Int32 // see Cluster.Address
-	https   atomic.Bool  // its API uses TLS
-	adapter atomic.Bool  // its process has an adapter
-	volume  atomic.Int64 // see Cluster.ResizeVolume
+	address     atomic.Int32 // see Cluster.Address
+	usesHTTPS   atomic.Bool  // its API uses TLS
+	hasAdapter  atomic.Bool  // its process has an adapter
+	volumeBytes atomic.Int64 // see Cluster.ResizeVolume
 
 	smallMTU atomic.Bool // its link drops long messages; see Cluster.FlawLink
 
-	external     bool // the test runs its external runner and reports its inventory
-	usesBuiltins bool // it has the built-in store and the default scorer
-	nonVoter     bool // a random fault has taken its vote
+	hasExternalRunner bool // the test runs its external runner and reports its inventory
+	usesBuiltins      bool // it has the built-in store and the default scorer
+	nonVoter          bool // RandomFaults has restarted the node as a non-voter
 
 	disk   disk
 	clock  skewedClock
 	paused bool // guarded by Cluster.mu
 
-	mu  sync.Mutex
-	run *process // the current or last process; nil before the first
+	mu          sync.Mutex
+	lastProcess *process // the current or last process; nil before the first
 }
 
 // process is one run of an agent.
 type process struct {
-	agent       *agent.Agent
-	host        *Host // nil without a service
-	cancel      context.CancelFunc
-	returned    atomic.Bool   // Run has returned
-	done        chan struct{} // closed when Run has returned, err is set, and the service has ended
-	err         error
-	endExpected bool // the test has ended it, or knows that it ended by itself
+	agent        *agent.Agent
+	host         *Host // nil without a service
+	cancel       context.CancelFunc
+	runReturned  atomic.Bool   // Run has returned
+	done         chan struct{} // closed when Run has returned, err is set, and the service has ended
+	err          error
+	exitExpected bool // the test stopped the process, or has already noticed its exit
 }
 
 // isEnding reports whether the node has failed or ended. Its service may still run.
 func (p *process) isEnding() bool {
 	node := p.agent.Node()
-	return p.returned.Load() || (node != nil && node.Failed().Err() != nil)
+	return p.runReturned.Load() || (node != nil && node.Failed().Err() != nil)
 }
 
 // newMember adds a machine without starting a process.
@@ -77,8 +77,8 @@ func (c *Cluster) newMember() *member {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	i := len(c.members) + 1
-	m := &member{number: i, name: fmt.Sprintf("n%d", i), client: fmt.Sprintf("c%d", i)}
-	m.dir = filepath.Join(c.root, m.name)
+	m := &member{number: i, name: fmt.Sprintf("n%d", i), clientHost: fmt.Sprintf("c%d", i)}
+	m.dir = filepath.Join(c.rootDir, m.name)
 	if len(c.opts.Zones) > 0 {
 		m.zone = c.opts.Zones[(i-1)%len(c.opts.Zones)]
 	}
@@ -90,7 +90,7 @@ func (c *Cluster) newMember() *member {
 	}
 	m.address.Store(int32(address))
 	c.net.Host(m.name, m.ip())
-	c.net.Host(m.client, clientIP(i))
+	c.net.Host(m.clientHost, clientIP(i))
 	for _, other := range c.members {
 		delay := 500*time.Microsecond + time.Duration(c.rng.Int64N(int64(2*time.Millisecond)))
 		c.net.Delay(m.name, other.name, delay)
@@ -99,8 +99,8 @@ func (c *Cluster) newMember() *member {
 	return m
 }
 
-// config returns the configuration for the member's next process.
-func (c *Cluster) config(m *member) agent.Config {
+// agentConfig returns the configuration for the member's next process.
+func (c *Cluster) agentConfig(m *member) agent.Config {
 	cfg := agent.Config{
 		Node: m.name, DataDir: m.dir, Cluster: "test", BootstrapExpect: m.bootstrapExpect,
 		NonVoter: m.number > c.opts.Nodes-c.opts.NonVoters && m.number <= c.opts.Nodes,
@@ -110,7 +110,7 @@ func (c *Cluster) config(m *member) agent.Config {
 		Testing: testhook.Hooks{
 			Network: c.net.Host(m.name, m.ip()),
 			Volume: func() (freeBytes, totalBytes int64, err error) {
-				size := cmp.Or(m.volume.Load(), volumeBytes)
+				size := cmp.Or(m.volumeBytes.Load(), volumeBytes)
 				return size, size, nil
 			},
 			Capabilities: func() placement.Capabilities {
@@ -119,7 +119,7 @@ func (c *Cluster) config(m *member) agent.Config {
 			Telemetry: telemetry.Unknown,
 		},
 	}
-	for _, other := range c.all() {
+	for _, other := range c.allMembers() {
 		alone := m.bootstrapExpect == 1 && m.lastAgent() == nil // the first start of the only bootstrap server
 		if nodeIP(other.number) != m.ip() && !alone {
 			cfg.Join = append(cfg.Join, nodeIP(other.number)+nodePort)
@@ -131,27 +131,27 @@ func (c *Cluster) config(m *member) agent.Config {
 	return cfg
 }
 
-// instrument records on the member which features its configuration uses, and adds the test hooks to that
+// instrumentConfig records on the member which features its configuration uses, and adds the test hooks to that
 // configuration.
-func (c *Cluster) instrument(m *member, cfg *agent.Config) {
-	m.external = cfg.ExternalRunner
+func (c *Cluster) instrumentConfig(m *member, cfg *agent.Config) {
+	m.hasExternalRunner = cfg.ExternalRunner
 	m.usesBuiltins = cfg.Runner == nil && !cfg.ExternalRunner && cfg.Adapter == nil && cfg.Scorer == nil
 	cfg.NonVoter = cfg.NonVoter || m.nonVoter
 	if takes := c.opts.CopyTime; takes > 0 {
-		cfg.Testing.WrapRunner = func(r holder.Runner) holder.Runner { return slowCopies{r, takes} }
+		cfg.Testing.WrapRunner = func(r holder.Runner) holder.Runner { return slowRunner{r, takes} }
 	}
-	m.adapter.Store(cfg.Adapter != nil)
-	m.https.Store(cfg.TLSCert != "" || cfg.HTTPTLSCert != "")
+	m.hasAdapter.Store(cfg.Adapter != nil)
+	m.usesHTTPS.Store(cfg.TLSCert != "" || cfg.HTTPTLSCert != "")
 	m.setHooks(&cfg.Testing)
 	if cfg.Own != nil {
-		cfg.Own = c.services.Watch(placement.NodeID(m.name), cfg.Own)
+		cfg.Own = c.ownerTracker.Watch(placement.NodeID(m.name), cfg.Own)
 	}
 }
 
 // setHooks connects a process to the machine's disk and clocks.
 func (m *member) setHooks(hooks *testhook.Hooks) {
-	m.disk.resume(nil) // a hanging disk has been replaced
-	hooks.Elapsed, hooks.Wall, hooks.Awake = m.clock.elapsed, m.clock.wall, leaseClock
+	m.disk.resume(nil) // a new process starts with a disk that does not hang
+	hooks.Elapsed, hooks.Wall, hooks.Awake = m.clock.elapsed, m.clock.wallTime, leaseClock
 	userGate := hooks.Gate
 	hooks.Gate = func(what string) error {
 		if userGate != nil {
@@ -159,27 +159,27 @@ func (m *member) setHooks(hooks *testhook.Hooks) {
 				return err
 			}
 		}
-		return m.disk.wait()
+		return m.disk.delayWrite()
 	}
 }
 
-// volumeBytes is the size of every node's content volume, all of it free. The test must not
-// depend on the machine that runs it.
+// volumeBytes is the simulated size of every node's content volume, all of it free. It is fixed, so that
+// tests do not depend on the real disk.
 const volumeBytes = 1 << 40
 
 // launch starts a process on a member.
 func (c *Cluster) launch(m *member) {
 	c.t.Helper()
-	cfg := c.config(m)
+	cfg := c.agentConfig(m)
 	var host *Host
 	if c.opts.Service != nil {
 		host = c.startService(m, cfg)
 		defer close(host.started)
 		cfg = host.configAtStart
 	}
-	c.instrument(m, &cfg)
-	if c.audit != nil {
-		cfg.Testing.OnApply = c.audit.Observer(m.name, m.view, cfg.Testing.OnApply)
+	c.instrumentConfig(m, &cfg)
+	if c.invariants != nil {
+		cfg.Testing.OnApply = c.invariants.Observer(m.name, m.view, cfg.Testing.OnApply)
 	}
 	a, err := agent.New(cfg)
 	if err != nil {
@@ -191,14 +191,14 @@ func (c *Cluster) launch(m *member) {
 	}
 	p := &process{agent: a, host: host, cancel: cancel, done: make(chan struct{})}
 	m.mu.Lock()
-	m.run = p
+	m.lastProcess = p
 	m.mu.Unlock()
 	go func() { // close, Kill or Stop waits for done
 		defer close(p.done)
 		p.err = a.Run(ctx)
-		p.returned.Store(true)
+		p.runReturned.Store(true)
 		if host != nil {
-			host.end(p.err != nil)
+			host.stopService(p.err != nil)
 		}
 	}()
 }
@@ -207,7 +207,7 @@ func (c *Cluster) launch(m *member) {
 func (m *member) process() *process {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.run
+	return m.lastProcess
 }
 
 // lastAgent returns the agent of the current or last process, or nil before the first.
@@ -234,12 +234,12 @@ func (m *member) view() *fsm.View {
 	return fsm.New().View()
 }
 
-// expectEnd marks the end of a running process as expected, so that checkEnd does not fail the test. It returns the
-// process.
-func (m *member) expectEnd() *process {
+// expectExit marks the end of a running process as expected, so that checkNodeExit does not fail the test.
+// It returns the process.
+func (m *member) expectExit() *process {
 	p := m.process()
 	if m.running() {
-		p.endExpected = true
+		p.exitExpected = true
 	}
 	return p
 }
@@ -250,7 +250,7 @@ func (c *Cluster) kill(m *member) {
 		return
 	}
 	c.checkScorer()
-	p := m.expectEnd()
+	p := m.expectExit()
 	if p.host != nil {
 		defer p.host.powerOff()()
 	}
@@ -266,7 +266,7 @@ func (c *Cluster) kill(m *member) {
 // connections reset. Its disk is kept.
 func (c *Cluster) Kill(i int) {
 	c.t.Helper()
-	c.note("Kill n%d%s", i, c.leaderSuffix(i))
+	c.journalf("Kill n%d%s", i, c.leaderSuffix(i))
 	m := c.member(i)
 	if !m.running() {
 		c.t.Fatalf("testcluster: Kill: node %s is not running", m.name)
@@ -278,13 +278,13 @@ func (c *Cluster) Kill(i int) {
 // leadership first.
 func (c *Cluster) Stop(i int) {
 	c.t.Helper()
-	c.note("Stop n%d%s", i, c.leaderSuffix(i))
+	c.journalf("Stop n%d%s", i, c.leaderSuffix(i))
 	m := c.member(i)
 	if !m.running() {
 		c.t.Fatalf("testcluster: Stop: node %s is not running", m.name)
 	}
 	c.checkScorer()
-	p := m.expectEnd()
+	p := m.expectExit()
 	p.cancel()
 	<-p.done
 	if p.err != nil {
@@ -292,11 +292,11 @@ func (c *Cluster) Stop(i int) {
 	}
 }
 
-// Restart starts node i again with its disk, after Kill, Stop, Wipe or its own end. It does
-// not wait until the node is ready.
+// Restart starts a node that is not running, with whatever is on its disk. It does not wait until the node
+// is ready.
 func (c *Cluster) Restart(i int) {
 	c.t.Helper()
-	c.note("Restart n%d", i)
+	c.journalf("Restart n%d", i)
 	m := c.member(i)
 	if m.running() {
 		c.t.Fatalf("testcluster: Restart: node %s is still running: call Kill or Stop first", m.name)
@@ -306,9 +306,9 @@ func (c *Cluster) Restart(i int) {
 
 func (c *Cluster) restart(m *member) {
 	c.t.Helper()
-	c.checkEnd(m)
+	c.checkNodeExit(m)
 	if m.address.Load() == 0 {
-		c.move(m, c.unusedAddress())
+		c.setAddress(m, c.unusedAddress())
 	}
 	c.launch(m)
 }
@@ -317,7 +317,7 @@ func (c *Cluster) restart(m *member) {
 // replaced by one with the same name and address.
 func (c *Cluster) Wipe(i int) {
 	c.t.Helper()
-	c.note("Wipe n%d%s", i, c.leaderSuffix(i))
+	c.journalf("Wipe n%d%s", i, c.leaderSuffix(i))
 	m := c.member(i)
 	c.kill(m)
 	if err := errors.Join(os.RemoveAll(m.dir), os.RemoveAll(m.serviceDir())); err != nil {
@@ -341,9 +341,10 @@ func (c *Cluster) Readmit() bool {
 		}
 		all = false
 		if n != nil && running != nil && n.State == placement.NodeDead {
-			c.note("Readmit: remove the old %s", n.ID)
+			c.journalf("Readmit: remove the old %s", n.ID)
 			ctx, cancel := context.WithTimeout(context.Background(), verifyTimeout)
-			_, _ = c.Client(leader).RemoveNode(ctx, string(n.ID), api.NodeRemoval{AllowDataLoss: true, Reason: "its disk was replaced"}) // Readmit is called again
+			_, _ = c.Client(leader).RemoveNode(ctx, string(n.ID),
+				api.NodeRemoval{AllowDataLoss: true, Reason: "its disk was replaced"}) // on failure, the next call retries
 			cancel()
 		}
 	}
@@ -358,7 +359,7 @@ func (c *Cluster) Add() int {
 		c.t.Fatalf("testcluster: Add: there are already %d nodes", nodesMax)
 	}
 	m := c.newMember()
-	c.note("Add %s", m.name)
+	c.journalf("Add %s", m.name)
 	c.launch(m)
 	return m.number
 }
@@ -368,23 +369,23 @@ func (c *Cluster) Add() int {
 func (c *Cluster) Ended(i int) error {
 	p := c.member(i).process()
 	<-p.done
-	p.endExpected = true
+	p.exitExpected = true
 	return p.err
 }
 
-// checkEnds fails the test if a node or a worker has ended by itself.
-func (c *Cluster) checkEnds() {
+// checkUnexpectedExits fails the test if a node or a worker has ended by itself.
+func (c *Cluster) checkUnexpectedExits() {
 	c.t.Helper()
-	for _, m := range c.all() {
-		c.checkEnd(m)
+	for _, m := range c.allMembers() {
+		c.checkNodeExit(m)
 	}
-	c.checkWorkerEnds()
+	c.checkWorkerExits()
 }
 
-func (c *Cluster) checkEnd(m *member) {
+func (c *Cluster) checkNodeExit(m *member) {
 	c.t.Helper()
-	if p := m.process(); p != nil && !m.running() && !p.endExpected {
-		p.endExpected = true
+	if p := m.process(); p != nil && !m.running() && !p.exitExpected {
+		p.exitExpected = true
 		c.failf("node %s has ended by itself: %v", m.name, p.err)
 	}
 }
@@ -393,6 +394,6 @@ func (c *Cluster) checkEnd(m *member) {
 // smaller than the disk reserve is full. 0 restores the usual 1 TiB.
 func (c *Cluster) ResizeVolume(i int, totalBytes int64) {
 	c.t.Helper()
-	c.note("ResizeVolume n%d: %d bytes", i, totalBytes)
-	c.member(i).volume.Store(totalBytes)
+	c.journalf("ResizeVolume n%d: %d bytes", i, totalBytes)
+	c.member(i).volumeBytes.Store(totalBytes)
 }

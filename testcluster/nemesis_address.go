@@ -8,12 +8,13 @@ import (
 	"github.com/holdfast-cluster/holdfast/fsm"
 )
 
-// spareAddresses is how many more addresses there are than nodes. The --join lists lack the spare addresses.
-// So only clusters with more nodes than this use them, and at least one node always has a listed address.
+// spareAddresses is how many extra addresses random faults may give to nodes. The extra addresses are in no
+// --join list, so at least one node must stay at a listed address. Clusters with at most this many nodes
+// therefore do not use them.
 const spareAddresses = 2
 
-// freeAddress draws an address at which no node runs: an unused one, or that of a node that is down.
-func (n *nemesis) freeAddress() int {
+// pickFreeAddress draws an address at which no node runs: an unused one, or that of a node that is down.
+func (n *nemesis) pickFreeAddress() int {
 	for {
 		address := 1 + n.rng.IntN(n.Len()+spareAddresses)
 		if !slices.ContainsFunc(n.Nodes(), func(i int) bool { return n.Running(i) && n.Address(i) == address }) {
@@ -31,19 +32,19 @@ func (n *nemesis) killOrStop(i int) {
 	}
 }
 
-// move restarts a node at any address.
-func (n *nemesis) move() fault {
+// changeAddress takes a random node down, and later restarts it at a random free address.
+func (n *nemesis) changeAddress() fault {
 	i := n.pickNode()
 	if i == 0 || n.Len() <= spareAddresses {
 		return fault{}
 	}
 	d := n.randDuration(100*time.Millisecond, 20*time.Second)
 	n.killOrStop(i)
-	return n.timedFault(i, d, func() { n.RestartAt(i, n.freeAddress()) })
+	return n.timedFault(i, d, func() { n.RestartAt(i, n.pickFreeAddress()) })
 }
 
-// exchange restarts two or three nodes at once, each at the address of the next.
-func (n *nemesis) exchange() fault {
+// rotateAddresses restarts two or three nodes at once, each at the address of the next.
+func (n *nemesis) rotateAddresses() fault {
 	var nodes, addresses []int
 	for range 3 {
 		if i := n.pickNode(nodes...); i != 0 {
@@ -62,14 +63,15 @@ func (n *nemesis) exchange() fault {
 	return n.timedFault(0, 0, func() {})
 }
 
-// outage kills all nodes. Fewer than half of them come back first, one at the address of a node
-// that is still down. They fail again while the others come back, at any addresses.
-func (n *nemesis) outage() fault {
+// restartAllNodes kills all nodes, and restarts a minority, one of them at the address of a node that is
+// still down. It checks that they cannot commit without a quorum. Then it kills them again, and restarts
+// all nodes at random addresses, the majority first.
+func (n *nemesis) restartAllNodes() fault {
 	if n.Len() <= spareAddresses {
 		return fault{}
 	}
-	n.endAll()
-	n.readmit()
+	n.endAllFaults()
+	n.readmitWipedNodes()
 	nodes := n.Nodes()
 	n.rng.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
 	for _, i := range nodes {
@@ -86,11 +88,11 @@ func (n *nemesis) outage() fault {
 		n.Kill(i)
 	}
 	for _, i := range rest {
-		n.RestartAt(i, n.freeAddress())
+		n.RestartAt(i, n.pickFreeAddress())
 	}
 	n.Advance(n.randDuration(time.Second, 15*time.Second))
 	for _, i := range first {
-		n.RestartAt(i, n.freeAddress())
+		n.RestartAt(i, n.pickFreeAddress())
 	}
 	return n.timedFault(0, 0, func() {})
 }

@@ -19,25 +19,25 @@ func builtinFaults() map[string]func(n *nemesis) fault {
 	return map[string]func(n *nemesis) fault{
 		"kill":      (*nemesis).kill,
 		"stop":      (*nemesis).stop,
-		"wipe":      (*nemesis).wipe,
+		"wipe":      (*nemesis).wipeDisk,
 		"pause":     (*nemesis).pause,
 		"disk":      (*nemesis).stallDisk,
 		"limp":      (*nemesis).slowDisk,
-		"flaw":      (*nemesis).flawLink,
+		"flaw":      (*nemesis).degradeLink,
 		"partition": (*nemesis).partition,
-		"isolate":   (*nemesis).isolate,
-		"one-way":   (*nemesis).oneWay,
-		"hiccup":    (*nemesis).hiccup,
-		"slow":      (*nemesis).slow,
-		"loss":      (*nemesis).loss,
+		"isolate":   (*nemesis).isolateLeader,
+		"one-way":   (*nemesis).cutLinksOneWay,
+		"hiccup":    (*nemesis).stallAllLinks,
+		"slow":      (*nemesis).delayLinks,
+		"loss":      (*nemesis).dropPackets,
 		"volume":    (*nemesis).resizeVolume,
 		"throttle":  (*nemesis).throttle,
-		"skew":      (*nemesis).skew,
-		"transfer":  (*nemesis).transfer,
-		"move":      (*nemesis).move,
-		"exchange":  (*nemesis).exchange,
-		"outage":    (*nemesis).outage,
-		"non-voter": (*nemesis).nonVoter,
+		"skew":      (*nemesis).skewClock,
+		"transfer":  (*nemesis).transferLeadership,
+		"move":      (*nemesis).changeAddress,
+		"exchange":  (*nemesis).rotateAddresses,
+		"outage":    (*nemesis).restartAllNodes,
+		"non-voter": (*nemesis).restartAsNonVoter,
 	}
 }
 
@@ -61,15 +61,15 @@ func (n *nemesis) stop() fault {
 	return n.timedFault(i, d, func() { n.Restart(i) })
 }
 
-// wipe erases a random node's disk, once the cluster can survive that without losing data.
-func (n *nemesis) wipe() fault {
-	n.endAll()
+// wipeDisk erases a random node's disk, once the cluster can survive that without losing data.
+func (n *nemesis) wipeDisk() fault {
+	n.endAllFaults()
 	i := 1 + n.rng.IntN(n.Len())
 	d := n.randDuration(100*time.Millisecond, 90*time.Second)
 	n.WaitFor("all nodes are well before a wipe", settleTimeout, func() bool { return n.Readmit() && n.allNodesHealthy() })
-	for began := time.Now(); !n.canLoseDisk(i); n.Advance(settleStep) {
+	for began := time.Now(); !n.canLoseDisk(i); n.Advance(settlePollInterval) {
 		if time.Since(began) > repairTimeout {
-			return n.skip(i, d) // the test has too few voters, or a chain with a single copy
+			return n.noopFault(i, d) // the test has too few voters, or a chain with a single copy
 		}
 	}
 	n.Wipe(i)
@@ -83,14 +83,15 @@ func (n *nemesis) allNodesHealthy() bool {
 		return false
 	}
 	v, voters := n.View(leader), n.Node(leader).Node().Status().Voters
-	for _, m := range n.all() {
+	for _, m := range n.allMembers() {
 		s, running := m.status()
-		// The leader may have a change of voters that is not committed.
-		if !running || n.nodeUnsettled(v, leader, m) != "" || !slices.Equal(s.Voters, voters) {
+		// Compare each node's voters with the leader's, because the leader's latest change may not be committed
+		// yet.
+		if !running || n.whyNodeUnsettled(v, leader, m) != "" || !slices.Equal(s.Voters, voters) {
 			return false
 		}
 	}
-	return !slices.Contains(voters, "") // a removed node loses its vote a moment later
+	return !slices.Contains(voters, "") // "" is a removed node that has not lost its vote yet
 }
 
 // canLoseDisk reports whether nothing is lost with the disk of node i: all nodes are well, there are at
@@ -117,7 +118,7 @@ func (n *nemesis) canLoseDisk(i int) bool {
 // canLoseAnyCopy reports whether a database would survive the loss of any one copy: its acks are at least 1, its
 // primary and members have settled, and no copy is moving or being filled.
 func (n *nemesis) canLoseAnyCopy(v *fsm.View, c *placement.Chain) bool {
-	if *c.Spec.Acks == 0 || len(c.Moves) > 0 || n.primaryUnsettled(v, c) != "" {
+	if *c.Spec.Acks == 0 || len(c.Moves) > 0 || n.whyPrimaryUnsettled(v, c) != "" {
 		return false
 	}
 	shown, err := n.Client().Chain(n.t.Context(), string(c.ID), client.At(api.FromLeader))
@@ -159,7 +160,7 @@ func (n *nemesis) restartIfFailed(i int) {
 		return
 	}
 	err := n.Ended(i)
-	n.note("n%d has ended by itself: %v", i, err)
+	n.journalf("n%d has ended by itself: %v", i, err)
 	if err == nil || !strings.Contains(err.Error(), "no answer from the disk") {
 		n.t.Errorf("node %d stopped after its disk had hung, with an unexpected error: %v", i, err)
 	}
@@ -179,7 +180,7 @@ func (n *nemesis) partition() fault {
 	return n.timedFault(0, d, n.Heal)
 }
 
-func (n *nemesis) isolate() fault {
+func (n *nemesis) isolateLeader() fault {
 	leader := cmp.Or(n.Leader(), 1+n.rng.IntN(n.Len()))
 	if n.isNetworkCut() {
 		return fault{}
@@ -189,7 +190,7 @@ func (n *nemesis) isolate() fault {
 	return n.timedFault(0, d, n.Heal)
 }
 
-func (n *nemesis) oneWay() fault {
+func (n *nemesis) cutLinksOneWay() fault {
 	if n.isNetworkCut() {
 		return fault{}
 	}
@@ -206,8 +207,8 @@ func (n *nemesis) oneWay() fault {
 	return n.timedFault(0, d, n.Heal)
 }
 
-// hiccup stalls all connections for a moment, as packet loss does.
-func (n *nemesis) hiccup() fault {
+// stallAllLinks stalls all connections for a moment, as packet loss does.
+func (n *nemesis) stallAllLinks() fault {
 	if n.isNetworkCut() {
 		return fault{}
 	}
@@ -231,16 +232,16 @@ func (n *nemesis) forEachLink(do func(a, b string)) {
 	}
 }
 
-func (n *nemesis) slow() fault {
+func (n *nemesis) delayLinks() fault {
 	most, d := n.randDuration(2*time.Millisecond, 400*time.Millisecond), n.randDuration(time.Second, 60*time.Second)
-	n.note("links take up to %v for %v", most, d)
+	n.journalf("links take up to %v for %v", most, d)
 	n.forEachLink(func(a, b string) { n.net.Delay(a, b, n.randDuration(time.Millisecond, most)) })
 	return n.timedFault(0, d, func() { n.forEachLink(func(a, b string) { n.net.Delay(a, b, 2*time.Millisecond) }) })
 }
 
-func (n *nemesis) loss() fault {
+func (n *nemesis) dropPackets() fault {
 	chance, d := n.rng.Float64()*0.6, n.randDuration(time.Second, 60*time.Second)
-	n.note("%.0f %% of the packets are lost for %v", 100*chance, d)
+	n.journalf("%.0f %% of the packets are lost for %v", 100*chance, d)
 	n.forEachLink(func(a, b string) { n.net.Loss(a, b, chance) })
 	return n.timedFault(0, d, func() { n.forEachLink(func(a, b string) { n.net.Loss(a, b, 0) }) })
 }
@@ -256,14 +257,14 @@ func (n *nemesis) throttle() fault {
 	return n.timedFault(i, d, func() { n.Throttle(i, 0) })
 }
 
-// skew sets a clock wrong permanently.
-func (n *nemesis) skew() fault {
+// skewClock shifts a random node's clock by up to five hours, and never corrects it.
+func (n *nemesis) skewClock() fault {
 	i, by := 1+n.rng.IntN(n.Len()), n.randDuration(-5*time.Hour, 5*time.Hour)
 	n.Skew(i, by)
 	return n.timedFault(0, 0, func() {})
 }
 
-func (n *nemesis) transfer() fault {
+func (n *nemesis) transferLeadership() fault {
 	leader := n.Leader()
 	if leader == 0 {
 		return fault{}
@@ -271,7 +272,7 @@ func (n *nemesis) transfer() fault {
 	ctx, cancel := context.WithTimeout(n.t.Context(), 5*time.Second)
 	defer cancel()
 	err := n.Node(leader).Node().Transfer(ctx, "", "nemesis")
-	n.note("leader %d transfers its leadership: %v", leader, err)
+	n.journalf("leader %d transfers its leadership: %v", leader, err)
 	return n.timedFault(0, 0, func() {})
 }
 
@@ -285,7 +286,7 @@ func (n *nemesis) slowDisk() fault {
 	return n.timedFault(i, d, func() { n.SlowDisk(i, 0) })
 }
 
-func (n *nemesis) flawLink() fault {
+func (n *nemesis) degradeLink() fault {
 	i := n.pickNode()
 	if i == 0 {
 		return fault{}
@@ -310,19 +311,19 @@ func (n *nemesis) resizeVolume() fault {
 	return n.timedFault(i, d, func() { n.ResizeVolume(i, 0) })
 }
 
-// nonVoter restarts a node with --voter=false for a while.
-func (n *nemesis) nonVoter() fault {
+// restartAsNonVoter restarts a node with --voter=false for a while.
+func (n *nemesis) restartAsNonVoter() fault {
 	i := n.pickNode()
 	if i == 0 || n.Len() < 3 {
 		return fault{}
 	}
 	d := n.randDuration(time.Second, 40*time.Second)
 	if s, running := n.member(i).status(); !running || s.ClusterID == "" {
-		return n.skip(i, d)
+		return n.noopFault(i, d)
 	}
 	restart := func(nonVoter bool) {
 		n.Kill(i)
-		n.note("n%d gets --voter=%t", i, !nonVoter)
+		n.journalf("n%d gets --voter=%t", i, !nonVoter)
 		n.member(i).nonVoter = nonVoter
 		n.Restart(i)
 	}

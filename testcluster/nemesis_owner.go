@@ -7,19 +7,19 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// successorTimeout is how long failOver waits for a new owner after the old lease has expired. There may never be
-// one, as for a chain with a single copy.
+// successorTimeout is how long forceOwnerFailover waits for a new owner after the old lease has expired.
+// There may never be one, as for a chain with a single copy.
 const successorTimeout = 30 * time.Second
 
-// failOver forces a change of owner: it takes an owner down until another has taken over. The random faults
-// may all be too short for that, or hit other nodes, and then a service that loses its data in every failover
-// would pass. failOver runs after those faults and uses no random numbers, so it does not change which faults
-// a seed causes.
-func (n *nemesis) failOver(kinds []string) {
+// forceOwnerFailover forces a change of owner: it takes an owner down until another has taken over. The
+// random faults may all be too short for that, or hit other nodes, and then a service that loses its data
+// in every failover would pass. forceOwnerFailover runs after those faults and uses no random numbers, so
+// it does not change which faults a seed causes.
+func (n *nemesis) forceOwnerFailover(kinds []string) {
 	if owners := n.newestView().Owners; owners == nil || owners.Len() == 0 {
 		return
 	}
-	poll(ownerTimeout, settleStep, func() bool { // a successor needs a quorum and a copy
+	poll(ownerTimeout, settlePollInterval, func() bool { // a new owner needs a quorum and a live copy
 		_, why := n.whyUnsettled()
 		return why == ""
 	})
@@ -35,19 +35,19 @@ func (n *nemesis) failOver(kinds []string) {
 		return true
 	})
 	lease := n.newestView().LeaseTTL()
-	if w := n.WorkerOf(inPool); w != nil && n.withWorkers {
-		n.note("last step: chain %s loses its owner", inPool)
+	if w := n.WorkerOf(inPool); w != nil && n.breaksWorkers {
+		n.journalf("last step: chain %s loses its owner", inPool)
 		w.Kill()
 		n.StartWorker(w.cfg)
-		poll(lease+successorTimeout, settleStep, func() bool { return n.WorkerOf(inPool) != nil })
+		poll(lease+successorTimeout, settlePollInterval, func() bool { return n.WorkerOf(inPool) != nil })
 	}
 	owner := n.Owner(onNode)
 	if begin, end := n.takeDownFault(kinds); owner != 0 && begin != nil {
-		n.note("last step: chain %s loses its owner", onNode)
+		n.journalf("last step: chain %s loses its owner", onNode)
 		begin(owner)
 		n.Advance(lease + time.Second)
-		poll(successorTimeout, settleStep, func() bool { return !slices.Contains([]int{0, owner}, n.Owner(onNode)) })
-		n.Advance(time.Second) // the test's clients reach the successor
+		poll(successorTimeout, settlePollInterval, func() bool { return !slices.Contains([]int{0, owner}, n.Owner(onNode)) })
+		n.Advance(time.Second) // give the test's clients time to reach the new owner
 		end(owner)
 		n.restartIfFailed(owner)
 	}

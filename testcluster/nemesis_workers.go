@@ -7,7 +7,8 @@ func (n *nemesis) runningWorkers() []*Worker {
 	return slices.DeleteFunc(slices.Clone(n.Workers()), func(w *Worker) bool { return !w.Running() })
 }
 
-// breakWorker ends the fault of one worker, and causes another half of the time.
+// breakWorker picks a random worker and ends its faults. Half of the time, it then gives that worker a new
+// fault.
 func (n *nemesis) breakWorker() {
 	running := n.runningWorkers()
 	if len(running) == 0 {
@@ -36,8 +37,8 @@ func (n *nemesis) breakWorker() {
 	}
 }
 
-// mendWorkers ends the faults of all workers.
-func (n *nemesis) mendWorkers() {
+// healWorkers ends the faults of all workers.
+func (n *nemesis) healWorkers() {
 	for _, w := range n.runningWorkers() {
 		w.Heal()
 		w.Resume()

@@ -39,8 +39,9 @@ type Options struct {
 	Replicated func(cfg *placement.Config)
 	// NoChecks disables the invariant checks.
 	NoChecks bool
-	// CopyTime is how much longer each new copy takes, with the built-in store or your Runner, so that faults
-	// can hit a move. Content that is on the node already takes no longer. Default: 0.
+	// CopyTime is a delay that is added to the making of each new copy, so that faults can hit a move in
+	// progress. It applies to the built-in store and to your Runner, but not if the node already has the
+	// content. Default: 0.
 	CopyTime time.Duration
 	// StrictOwners fails the test if a call of Own has not returned when the next one for its chain starts.
 	// By default, that is only logged.
@@ -52,7 +53,7 @@ type Options struct {
 	FullLogs bool
 }
 
-// nodesMax is the number of available addresses.
+// nodesMax is the maximum number of nodes in a test cluster.
 const nodesMax = limits.TestNodes
 
 // bootstrapExpect returns the number of bootstrap servers for a cluster in which n nodes may vote.

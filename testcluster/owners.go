@@ -9,18 +9,19 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// ownerTimeout is how long WaitOwner waits: for the repair of a copy, and a lease of the default length.
+// ownerTimeout is how long WaitOwner waits. It is long enough for a copy to be repaired and a default lease
+// to expire.
 const ownerTimeout = 2 * time.Minute
 
-// Owner returns the node whose service owns the chain now: its Own runs, and the context has not
-// ended. For a database, it is the node whose copy lets clients in. It returns 0 if no node owns
+// Owner returns the node whose service owns the chain now: its Own callback is running, with a context that
+// has not ended. For a database, it is the node whose copy lets clients in. It returns 0 if no node owns
 // the chain. For the chains of pools, see [Cluster.WorkerOf].
 func (c *Cluster) Owner(chain string) int {
 	c.t.Helper()
 	if primaries := c.primaries(placement.ChainID(chain)); len(primaries) > 0 {
 		return primaries[0]
 	}
-	if id := c.services.Owner(placement.ChainID(chain)); id != "" && c.WorkerOf(chain) == nil {
+	if id := c.ownerTracker.Owner(placement.ChainID(chain)); id != "" && c.WorkerOf(chain) == nil {
 		return c.Number(id)
 	}
 	return 0
@@ -42,10 +43,11 @@ func (c *Cluster) WaitOwner(chain string, except ...int) int {
 	return owner
 }
 
-// waitOwned is like WaitFor, but also says if the chain cannot have the kind of owner that the test waits for.
+// waitOwned is like WaitFor. On a timeout, it adds a hint if the chain can never have the expected kind of
+// owner (a worker or a node).
 func (c *Cluster) waitOwned(chain string, byWorker bool, what string, ok func() bool) {
 	c.t.Helper()
-	if poll(ownerTimeout, waitStep, ok) {
+	if poll(ownerTimeout, waitPollInterval, ok) {
 		return
 	}
 	c.failedWait.Store(chain)
@@ -62,13 +64,13 @@ func (c *Cluster) waitOwned(chain string, byWorker bool, what string, ok func() 
 	c.t.Fatalf("timeout after %v: %s", ownerTimeout, what)
 }
 
-// ownerUnsettled returns why the owner of a chain has not settled, or "".
-func (c *Cluster) ownerUnsettled(v *fsm.View, ch *placement.Chain) string {
+// whyOwnerUnsettled returns why the owner of a chain has not settled, or "".
+func (c *Cluster) whyOwnerUnsettled(v *fsm.View, ch *placement.Chain) string {
 	if !ch.Spec.Owned {
 		return ""
 	}
 	if ch.Spec.Acks != nil {
-		return c.primaryUnsettled(v, ch)
+		return c.whyPrimaryUnsettled(v, ch)
 	}
 	o := v.Owner(ch.ID)
 	canHaveOwner := slices.ContainsFunc(ch.Holders, func(h placement.Holder) bool { return v.MayOwn(ch, h.Node).OK() })
@@ -77,7 +79,7 @@ func (c *Cluster) ownerUnsettled(v *fsm.View, ch *placement.Chain) string {
 		return fmt.Sprintf("chain %s has no owner yet", ch.ID)
 	case !o.Vacant() && o.Yielding != "":
 		return fmt.Sprintf("node %s is handing over chain %s", o.Node, ch.ID)
-	case !o.Vacant() && c.services.Owner(ch.ID) != o.Node:
+	case !o.Vacant() && c.ownerTracker.Owner(ch.ID) != o.Node:
 		return fmt.Sprintf("the service of node %s does not run for chain %s", o.Node, ch.ID)
 	}
 	return ""
@@ -98,22 +100,22 @@ func (c *Cluster) reportLateOwn(err error) {
 	}
 }
 
-// checkOwners checks that no database has two primaries, and the invariant no-orphaned-chain: a chain that can
-// have an owner gets one in time. A node that is down or cannot store the leader's entries is not expected to
-// own.
+// checkOwners checks that no database has two primaries, and the invariant no-orphaned-chain: a chain that
+// can have an owner gets one in time. A node that is down or cannot store the leader's entries is not
+// expected to become an owner.
 func (c *Cluster) checkOwners() {
 	c.checkPrimaries()
 	leader := c.Leader()
-	// A transfer may fall between two checks. The new leader may have to wait a whole lease again, as after an
-	// election (Expiry, docs/internals/rules.md#o4).
-	changed := leader != c.checkedLeader
-	c.checkedLeader = leader
+	// Treat a change of leader like a time without one. Even after a quick leadership transfer, the new leader
+	// may have to wait a whole lease before it replaces an owner (Expiry, docs/internals/rules.md#o4).
+	changed := leader != c.leaderAtLastCheck
+	c.leaderAtLastCheck = leader
 	if leader == 0 || changed || !c.hasQuorum(leader) {
-		c.services.Check(nil, nil)
+		c.ownerTracker.Check(nil, nil)
 		return
 	}
 	v := c.View(leader)
-	c.services.Check(&v.View, func(id placement.NodeID) bool {
+	c.ownerTracker.Check(&v.View, func(id placement.NodeID) bool {
 		m := c.member(c.Number(id))
 		return m.running() && c.canReplicate(leader, m)
 	})
@@ -123,9 +125,10 @@ func (c *Cluster) checkOwners() {
 // disk, and are short enough for any MTU.
 func (c *Cluster) canReplicate(leader int, m *member) bool {
 	c.mu.Lock()
-	isCut := slices.Contains(c.oneWay, [2]int{leader, m.number}) || slices.Contains(c.oneWay, [2]int{m.number, leader})
+	isCut := slices.Contains(c.oneWayCuts, [2]int{leader, m.number}) ||
+		slices.Contains(c.oneWayCuts, [2]int{m.number, leader})
 	c.mu.Unlock()
-	return !isCut && c.Connected(leader, m.number) && !m.smallMTU.Load() && !m.disk.stalled()
+	return !isCut && c.Connected(leader, m.number) && !m.smallMTU.Load() && !m.disk.isStalled()
 }
 
 // hasQuorum reports whether a majority of the voters can store what the leader sends. A voter whose disk hangs
@@ -143,7 +146,7 @@ func (c *Cluster) workingVoters(i int) (count int) {
 	for _, server := range known.Servers {
 		votes[server.Instance] = server.Voter
 	}
-	for _, m := range c.all() {
+	for _, m := range c.allMembers() {
 		s, ok := m.status()
 		if ok && votes[s.Instance] && c.canReplicate(i, m) && !m.process().isEnding() {
 			count++

@@ -24,10 +24,11 @@ func (c *Cluster) Workers() []*Worker {
 	return slices.Clone(c.workers)
 }
 
-// WorkerOf returns the worker whose service owns the chain now: its Own runs, and the context has not
-// ended. Of several, it returns the last one. It returns nil if no worker owns the chain.
+// WorkerOf returns the worker whose service owns the chain now: its Own callback is running, with a context
+// that has not ended. If several workers own the chain at once, it returns the latest. It returns nil if no
+// worker owns the chain.
 func (c *Cluster) WorkerOf(chain string) *Worker {
-	host := string(c.services.Owner(placement.ChainID(chain)))
+	host := string(c.ownerTracker.Owner(placement.ChainID(chain)))
 	for _, w := range c.Workers() {
 		if w.host == host {
 			return w
@@ -48,8 +49,8 @@ func (c *Cluster) WaitWorker(chain string, except ...*Worker) *Worker {
 	return owner
 }
 
-// poolsUnsettled returns why the sessions or the chains of pools have not settled, or "".
-func (c *Cluster) poolsUnsettled(v *fsm.View, leader int) (why string) {
+// whyPoolsUnsettled returns why the sessions or the chains of pools have not settled, or "".
+func (c *Cluster) whyPoolsUnsettled(v *fsm.View, leader int) (why string) {
 	sessions := map[placement.NodeID]*Worker{}
 	for _, w := range c.Workers() {
 		if pool := v.Pool(w.pool); pool == nil || pool.Deleted || !w.Running() || !c.canReachLeader(w, leader) {
@@ -84,8 +85,9 @@ func (c *Cluster) poolsUnsettled(v *fsm.View, leader int) (why string) {
 	return why
 }
 
-// awaitsGrant reports whether one of the workers can get the vacant chain without help from the test. The hold
-// after a restore and the pool's brake do not count as obstacles, because both expire.
+// awaitsGrant reports whether one of the workers can get the vacant chain without help from the test. It
+// also returns true while View.PoolsHeld or a [placement.Brake] blocks grants, because both expire by
+// themselves.
 func awaitsGrant(v *fsm.View, id placement.ChainID, sessions map[placement.NodeID]*Worker) bool {
 	chain := v.Chain(id)
 	for node := range sessions {
@@ -102,19 +104,19 @@ func awaitsGrant(v *fsm.View, id placement.ChainID, sessions map[placement.NodeI
 
 // canReachLeader reports whether a worker can talk to a node that can talk to the leader.
 func (c *Cluster) canReachLeader(w *Worker, leader int) bool {
-	return !w.paused() && slices.ContainsFunc(c.all(), func(m *member) bool {
+	return !w.paused() && slices.ContainsFunc(c.allMembers(), func(m *member) bool {
 		c.mu.Lock()
-		isCut := w.cuts[cut{m.number, false}] || w.cuts[cut{m.number, true}]
+		isCut := w.cutLinks[linkDirection{m.number, false}] || w.cutLinks[linkDirection{m.number, true}]
 		c.mu.Unlock()
 		return !isCut && m.running() && c.Connected(leader, m.number)
 	})
 }
 
-// checkWorkerEnds fails the test if a worker has ended by itself.
-func (c *Cluster) checkWorkerEnds() {
+// checkWorkerExits fails the test if a worker has ended by itself.
+func (c *Cluster) checkWorkerExits() {
 	c.t.Helper()
 	for _, w := range c.Workers() {
-		if !w.Running() && !w.endExpected {
+		if !w.Running() && !w.exitExpected {
 			c.failf("worker %s has ended by itself: %v", w, w.Ended())
 		}
 	}

@@ -10,8 +10,8 @@ import (
 
 // primaries returns the running nodes whose copies of a database let clients in.
 func (c *Cluster) primaries(chain placement.ChainID) (nodes []int) {
-	for _, m := range c.all() {
-		if a := m.lastAgent(); m.adapter.Load() && m.running() && a != nil && a.Node() != nil {
+	for _, m := range c.allMembers() {
+		if a := m.lastAgent(); m.hasAdapter.Load() && m.running() && a != nil && a.Node() != nil {
 			if _, ok := a.Node().Serves(chain); ok {
 				nodes = append(nodes, m.number)
 			}
@@ -22,8 +22,8 @@ func (c *Cluster) primaries(chain placement.ChainID) (nodes []int) {
 
 // checkPrimaries checks the invariant one-owner for databases: at most one copy serves clients.
 func (c *Cluster) checkPrimaries() {
-	for _, m := range c.all() {
-		if !m.adapter.Load() || !m.running() {
+	for _, m := range c.allMembers() {
+		if !m.hasAdapter.Load() || !m.running() {
 			continue
 		}
 		m.view().OwnedOn(placement.NodeID(m.name)).Ascend("", func(chain placement.ChainID, _ struct{}) bool {
@@ -35,8 +35,8 @@ func (c *Cluster) checkPrimaries() {
 	}
 }
 
-// primaryUnsettled returns why the primary or the members of a database have not settled, or "".
-func (c *Cluster) primaryUnsettled(v *fsm.View, ch *placement.Chain) string {
+// whyPrimaryUnsettled returns why the primary or the members of a database have not settled, or "".
+func (c *Cluster) whyPrimaryUnsettled(v *fsm.View, ch *placement.Chain) string {
 	o, r := v.Owner(ch.ID), v.Replication(ch.ID)
 	switch {
 	case o.Vacant():

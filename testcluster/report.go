@@ -30,14 +30,14 @@ func (j *journal) String() string {
 	return "the test's faults:\n" + j.lines.String()
 }
 
-// note adds a line to the journal.
-func (c *Cluster) note(format string, args ...any) {
-	c.notes.mu.Lock()
-	defer c.notes.mu.Unlock()
-	fmt.Fprintf(&c.notes.lines, "%11s  %s\n", formatElapsed(time.Now()), fmt.Sprintf(format, args...))
+// journalf adds a line to the journal.
+func (c *Cluster) journalf(format string, args ...any) {
+	c.journal.mu.Lock()
+	defer c.journal.mu.Unlock()
+	fmt.Fprintf(&c.journal.lines, "%11s  %s\n", formatElapsed(time.Now()), fmt.Sprintf(format, args...))
 }
 
-// leaderSuffix returns what the journal adds to the name of node i.
+// leaderSuffix returns ", the leader" if node i leads, and otherwise "".
 func (c *Cluster) leaderSuffix(i int) string {
 	if c.Leader() == i {
 		return ", the leader"

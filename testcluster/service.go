@@ -64,16 +64,16 @@ func (h *Host) Start() *agent.Agent {
 
 // Listen is like [net.Listen] for "tcp", on the simulated network.
 func (h *Host) Listen(network, address string) (net.Listener, error) {
-	if err := h.check("listen", network); err != nil {
+	if err := h.checkNetwork("listen", network); err != nil {
 		return nil, err
 	}
 	listener, err := h.network.Listen(address)
 	host, port, _ := net.SplitHostPort(address)
 	if err == nil {
-		h.cluster.ports.Store(port, true)
+		h.cluster.servicePorts.Store(port, true)
 	}
 	if err == nil && (host == "localhost" || net.ParseIP(host).IsLoopback()) {
-		return loopback{listener, h, address}, nil
+		return loopbackListener{listener, h, address}, nil
 	}
 	return listener, err
 }
@@ -81,13 +81,13 @@ func (h *Host) Listen(network, address string) (net.Listener, error) {
 // Dial is like [net.Dialer.DialContext] for "tcp", on the simulated network. All faults between nodes affect it.
 // The id of a node resolves to its present address.
 func (h *Host) Dial(ctx context.Context, network, address string) (net.Conn, error) {
-	if err := h.check("dial", network); err != nil {
+	if err := h.checkNetwork("dial", network); err != nil {
 		return nil, err
 	}
 	return h.network.Dial(ctx, address)
 }
 
-func (h *Host) check(op, network string) error {
+func (h *Host) checkNetwork(op, network string) error {
 	switch {
 	case network != "tcp" && network != "tcp4":
 		return &net.OpError{Op: op, Net: network, Err: net.UnknownNetworkError(network)}
@@ -100,7 +100,7 @@ func (h *Host) check(op, network string) error {
 // Client returns a client of the API of this node.
 func (h *Host) Client(opts ...client.Option) *client.Client {
 	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
-		if err := h.check("dial", network); err != nil {
+		if err := h.checkNetwork("dial", network); err != nil {
 			return nil, err
 		}
 		return h.cluster.dialFrom(ctx, address, func(*member) transport.Network { return h.network })
@@ -117,9 +117,9 @@ func (h *Host) Client(opts ...client.Option) *client.Client {
 // announced. Like [Cluster.Client], it calls from outside the cluster, so partitions do not affect it.
 func (c *Cluster) Dial(ctx context.Context, network, address string) (net.Conn, error) {
 	host, _, _ := net.SplitHostPort(address)
-	for _, m := range c.all() {
+	for _, m := range c.allMembers() {
 		if host == m.name || host == m.ip() {
-			outside := Host{network: c.net.Host(m.client, clientIP(m.number))}
+			outside := Host{network: c.net.Host(m.clientHost, clientIP(m.number))}
 			return outside.Dial(ctx, network, address)
 		}
 	}
@@ -159,8 +159,9 @@ func (c *Cluster) startService(m *member, cfg agent.Config) *Host {
 	return h
 }
 
-// end ends the service after its node, and closes what the service has left open.
-func (h *Host) end(failed bool) {
+// stopService stops the service once its node has exited, and closes the sockets that the service has left
+// open.
+func (h *Host) stopService(failed bool) {
 	if failed { // a real process would exit at once, so cut the network first
 		h.offline.Store(true)
 		h.cluster.closeSockets(h.member)
@@ -168,7 +169,7 @@ func (h *Host) end(failed bool) {
 	h.cancel()
 	select {
 	case <-h.done:
-		h.checkConfig()
+		h.warnIfConfigChanged()
 	case <-time.After(serviceTimeout):
 		h.cluster.failf("the service of node %s still runs %v after the end of its context", h.member.name, serviceTimeout)
 	}

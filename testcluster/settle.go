@@ -13,26 +13,26 @@ import (
 
 // Time limits and intervals, in fake time.
 const (
-	leaderTimeout = 30 * time.Second
-	settleTimeout = 20 * time.Minute // copies are lost after a minute, and backoffs take longer
-	quietFor      = 2 * time.Second  // Settle needs this long without a decision: four rounds of the leader
-	waitStep      = 5 * time.Millisecond
-	settleStep    = 50 * time.Millisecond
-	verifyTimeout = time.Second
+	leaderTimeout      = 30 * time.Second
+	settleTimeout      = 20 * time.Minute // long enough for the repair delay (a minute) and for backoffs
+	settleQuietPeriod  = 2 * time.Second  // Settle needs this long without a decision: four rounds of the leader
+	waitPollInterval   = 5 * time.Millisecond
+	settlePollInterval = 50 * time.Millisecond
+	verifyTimeout      = time.Second
 )
 
-// WaitFor waits until ok returns true, and fails the test on a timeout. most is the timeout, in fake time.
-// what describes the condition in the failure message.
+// WaitFor polls a condition until it is true, and fails the test if the given duration of fake time passes
+// first. The first argument describes the condition in the failure message.
 func (c *Cluster) WaitFor(what string, most time.Duration, ok func() bool) {
 	c.t.Helper()
-	if !poll(most, waitStep, ok) {
+	if !poll(most, waitPollInterval, ok) {
 		c.failedWait.Store(what)
 		c.t.Fatalf("timeout after %v: %s", most, what)
 	}
 }
 
-// poll calls ok repeatedly, and sleeps for step between calls. It reports whether ok returned true before the
-// timeout, most.
+// poll calls ok until it returns true, and reports whether that happened in time. The two durations are the
+// timeout and the pause between calls.
 func poll(most, step time.Duration, ok func() bool) bool {
 	for began := time.Now(); !ok(); time.Sleep(step) {
 		if time.Since(began) >= most {
@@ -71,13 +71,13 @@ func (c *Cluster) Settle() {
 	c.t.Helper()
 	began, calmSince, decided := time.Now(), time.Now(), placement.Revision(0)
 	for {
-		c.checkEnds()
+		c.checkUnexpectedExits()
 		leader, why := c.whyUnsettled()
 		now := c.newestView().Decided()
 		if why != "" || now != decided {
 			calmSince, decided = time.Now(), now
 		}
-		if why == "" && time.Since(calmSince) < quietFor {
+		if why == "" && time.Since(calmSince) < settleQuietPeriod {
 			why = "the scheduler still makes decisions"
 		}
 		if why == "" {
@@ -90,7 +90,7 @@ func (c *Cluster) Settle() {
 			c.failedWait.Store(why)
 			c.t.Fatalf("not settled within %v: %s", settleTimeout, why)
 		}
-		time.Sleep(settleStep)
+		time.Sleep(settlePollInterval)
 	}
 	c.CheckSame()
 }
@@ -101,8 +101,8 @@ func (c *Cluster) whyUnsettled() (leader int, why string) {
 		return 0, "there is no leader"
 	}
 	v, able := c.View(leader), map[bool]int{} // eligible nodes, with (true) and without an adapter
-	for _, m := range c.all() {
-		if why := c.nodeUnsettled(v, leader, m); why != "" {
+	for _, m := range c.allMembers() {
+		if why := c.whyNodeUnsettled(v, leader, m); why != "" {
 			return 0, why
 		}
 		if n := v.Node(placement.NodeID(m.name)); n != nil && n.State == placement.NodeAlive && n.Eligibility == placement.Eligible {
@@ -111,15 +111,16 @@ func (c *Cluster) whyUnsettled() (leader int, why string) {
 	}
 	v.Chains.Ascend("", func(_ placement.ChainID, ch *placement.Chain) bool {
 		if ch.Spec.Pool == "" {
-			why = cmp.Or(chainUnsettled(v, ch, able[ch.Spec.Acks != nil]), c.ownerUnsettled(v, ch))
+			why = cmp.Or(whyChainUnsettled(v, ch, able[ch.Spec.Acks != nil]), c.whyOwnerUnsettled(v, ch))
 		}
 		return why == ""
 	})
-	return leader, cmp.Or(why, c.poolsUnsettled(v, leader))
+	return leader, cmp.Or(why, c.whyPoolsUnsettled(v, leader))
 }
 
-// nodeUnsettled returns why the state of a node is not correct yet, or "".
-func (c *Cluster) nodeUnsettled(v *fsm.View, leader int, m *member) string {
+// whyNodeUnsettled returns how the leader's view of a node differs from the node's real state, or "" if
+// they agree.
+func (c *Cluster) whyNodeUnsettled(v *fsm.View, leader int, m *member) string {
 	n := v.Node(placement.NodeID(m.name))
 	s, running := m.status()
 	switch {
@@ -128,7 +129,8 @@ func (c *Cluster) nodeUnsettled(v *fsm.View, leader int, m *member) string {
 			return fmt.Sprintf("node %s has lost its disk, and the old node still has its id: "+
 				"call WaitFor with Readmit after Wipe and Restart", m.name)
 		}
-		if n == nil || n.State != placement.NodeAlive || n.Incarnation != s.Incarnation || !n.Inventoried && !m.external {
+		if n == nil || n.State != placement.NodeAlive || n.Incarnation != s.Incarnation ||
+			!n.Inventoried && !m.hasExternalRunner {
 			return fmt.Sprintf("node %s is running, but the state does not show it as alive with an inventory", m.name)
 		}
 	case n != nil && n.State != placement.NodeDead && n.State != placement.NodeLeft:
@@ -137,9 +139,9 @@ func (c *Cluster) nodeUnsettled(v *fsm.View, leader int, m *member) string {
 	return ""
 }
 
-// chainUnsettled returns why a chain has not settled, or "". able is the number of eligible
+// whyChainUnsettled returns why a chain has not settled, or "". able is the number of eligible
 // nodes.
-func chainUnsettled(v *fsm.View, ch *placement.Chain, able int) string {
+func whyChainUnsettled(v *fsm.View, ch *placement.Chain, able int) string {
 	if len(ch.Moves) > 0 {
 		return fmt.Sprintf("chain %s has open moves", ch.ID)
 	}
@@ -159,7 +161,7 @@ func chainUnsettled(v *fsm.View, ch *placement.Chain, able int) string {
 // whyLagging returns which reachable node has not applied the leader's last entry, or "".
 func (c *Cluster) whyLagging(leader int) string {
 	index := c.View(leader).Index
-	for _, m := range c.all() {
+	for _, m := range c.allMembers() {
 		if got := m.view().Index; m.running() && c.Connected(leader, m.number) && got != index {
 			return fmt.Sprintf("node %s has applied index %d, the leader %d", m.name, got, index)
 		}
@@ -167,12 +169,12 @@ func (c *Cluster) whyLagging(leader int) string {
 	return ""
 }
 
-// CheckSame fails the test if the encoded state of a node, running or not, differs from
-// that of any node after the same entry, or if the totals in the state do not match its
-// chains. Settle and the end of the test call it.
+// CheckSame fails the test if two nodes, running or not, have different states after applying the same
+// entry. It also checks that the totals in the state match the chains. Settle and the end of the test call
+// it.
 func (c *Cluster) CheckSame() {
 	c.t.Helper()
-	if c.audit != nil {
-		c.audit.CheckStates()
+	if c.invariants != nil {
+		c.invariants.CheckStates()
 	}
 }

@@ -10,15 +10,15 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// slowCopies wraps a Runner so that new copies take longer; see [Options].CopyTime. It implements all optional
+// slowRunner wraps a Runner so that new copies take longer; see [Options].CopyTime. It implements all optional
 // interfaces of a Runner. Where the wrapped Runner lacks one, it falls back as holder.Loop would.
-type slowCopies struct {
+type slowRunner struct {
 	holder.Runner
-	takes time.Duration
+	pullDelay time.Duration
 }
 
 // Pull implements [holder.Runner]. It reports progress, so that the move does not count as stuck.
-func (r slowCopies) Pull(ctx context.Context, a holder.Assignment) error {
+func (r slowRunner) Pull(ctx context.Context, a holder.Assignment) error {
 	held, err := r.HeldOf(ctx, a.Chain)
 	if err != nil {
 		return err
@@ -26,11 +26,11 @@ func (r slowCopies) Pull(ctx context.Context, a holder.Assignment) error {
 	if slices.ContainsFunc(held, func(c holder.Copy) bool { return c.SHA256 == a.SHA256() }) {
 		return r.Runner.Pull(ctx, a)
 	}
-	for waited := time.Duration(0); waited < r.takes; waited += time.Second {
+	for waited := time.Duration(0); waited < r.pullDelay; waited += time.Second {
 		if a.Progress != nil {
-			a.Progress(waited.Milliseconds(), r.takes.Milliseconds())
+			a.Progress(waited.Milliseconds(), r.pullDelay.Milliseconds())
 		}
-		if err := sleep.For(ctx, min(time.Second, r.takes-waited)); err != nil {
+		if err := sleep.For(ctx, min(time.Second, r.pullDelay-waited)); err != nil {
 			return err
 		}
 	}
@@ -38,7 +38,7 @@ func (r slowCopies) Pull(ctx context.Context, a holder.Assignment) error {
 }
 
 // HeldOf implements [holder.Lister].
-func (r slowCopies) HeldOf(ctx context.Context, chain placement.ChainID) ([]holder.Copy, error) {
+func (r slowRunner) HeldOf(ctx context.Context, chain placement.ChainID) ([]holder.Copy, error) {
 	if lister, ok := r.Runner.(holder.Lister); ok {
 		return lister.HeldOf(ctx, chain)
 	}
@@ -47,7 +47,7 @@ func (r slowCopies) HeldOf(ctx context.Context, chain placement.ChainID) ([]hold
 }
 
 // Lost implements [holder.Watcher].
-func (r slowCopies) Lost() <-chan struct{} {
+func (r slowRunner) Lost() <-chan struct{} {
 	if watcher, ok := r.Runner.(holder.Watcher); ok {
 		return watcher.Lost()
 	}
@@ -55,7 +55,7 @@ func (r slowCopies) Lost() <-chan struct{} {
 }
 
 // Prove implements [holder.Prover].
-func (r slowCopies) Prove(ctx context.Context, c holder.Copy, successor placement.Source) error {
+func (r slowRunner) Prove(ctx context.Context, c holder.Copy, successor placement.Source) error {
 	if prover, ok := r.Runner.(holder.Prover); ok {
 		return prover.Prove(ctx, c, successor)
 	}

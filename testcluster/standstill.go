@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	standstillAfter = 10 * time.Second // of real time; a standstill is noticed within twice that
-	stacksMaxBytes  = 64 << 20
-	blockersShown   = 5
+	standstillTimeout = 10 * time.Second // of real time; a standstill is noticed within twice that
+	stacksMaxBytes    = 64 << 20
+	goroutinesShown   = 5
 )
 
 const standstillText = `testcluster: %s: simulated time has stood still for %v of real time.
@@ -34,49 +34,50 @@ var (
 	stackCreator = regexp.MustCompile(`created by (\S+) in goroutine (\d+)`)
 )
 
-// standstill detects that simulated time has stopped in a synctest bubble, and prints the goroutines that
+// standstillDetector detects that simulated time has stopped in a synctest bubble, and prints the goroutines that
 // block it. It never fails the test. It writes to standard error, because Go prints a test's log only when the
 // test ends.
-type standstill struct {
+type standstillDetector struct {
 	test, bubble string
 	ticks        atomic.Int64 // grows while simulated time passes
 	ended        atomic.Bool
 }
 
-// watchStandstill watches the caller's bubble, until ended is set.
-func watchStandstill(test string) *standstill {
-	s := &standstill{test: test}
+// watchStandstill starts a detector for the caller's synctest bubble. Setting the detector's ended field
+// stops it.
+func watchStandstill(test string) *standstillDetector {
+	s := &standstillDetector{test: test}
 	header := stackHeader.FindStringSubmatch(string(debug.Stack()))
 	if header == nil {
 		fmt.Fprintf(os.Stderr, "testcluster: %s runs in real time: call Start inside synctest.Test\n", test)
 		return s
 	}
 	s.bubble = header[3]
-	s.ticks.Add(1) // the atomic write makes the fields above visible to the method check
+	s.ticks.Add(1) // the atomic write makes the fields above visible to scheduleCheck
 	// A goroutine or a timer that starts here would belong to the bubble, and stand still with it. A cleanup runs
 	// outside of every bubble, so its timers are real.
-	runtime.AddCleanup(new(*int), (*standstill).check, s)
+	runtime.AddCleanup(new(*int), (*standstillDetector).scheduleCheck, s)
 	runtime.GC()
 	return s
 }
 
-// check waits for standstillAfter in real time, in the background. If simulated time has not advanced by then,
-// it prints the blocking goroutines. Otherwise it starts over.
-func (s *standstill) check() {
+// scheduleCheck waits for standstillTimeout in real time, in the background. If simulated time has not
+// advanced by then, it prints the blocking goroutines. Otherwise it starts over.
+func (s *standstillDetector) scheduleCheck() {
 	ticks := s.ticks.Load()
-	time.AfterFunc(standstillAfter, func() {
+	time.AfterFunc(standstillTimeout, func() {
 		switch {
 		case s.ended.Load():
 		case s.ticks.Load() != ticks:
-			s.check()
+			s.scheduleCheck()
 		default:
-			fmt.Fprintf(os.Stderr, standstillText, s.test, standstillAfter, s.blockers())
+			fmt.Fprintf(os.Stderr, standstillText, s.test, standstillTimeout, s.blockingGoroutines())
 		}
 	})
 }
 
-// blockers lists the goroutines that keep the time of the bubble from passing.
-func (s *standstill) blockers() string {
+// blockingGoroutines lists the goroutines that keep the time of the bubble from passing.
+func (s *standstillDetector) blockingGoroutines() string {
 	buf := make([]byte, stacksMaxBytes)
 	all := "\n\n" + string(buf[:runtime.Stack(buf, true)])
 	var lines []string
@@ -96,7 +97,7 @@ func (s *standstill) blockers() string {
 	}
 	slices.Sort(lines)
 	lines = slices.Compact(lines)
-	return strings.Join(lines[:min(len(lines), blockersShown)], "")
+	return strings.Join(lines[:min(len(lines), goroutinesShown)], "")
 }
 
 // innermostUserLine returns the innermost line of a stack that is in a test or in the tested module, or "".

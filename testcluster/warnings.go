@@ -8,9 +8,9 @@ import (
 	"github.com/holdfast-cluster/holdfast/internal/scoring"
 )
 
-// warnf logs a warning, once for each format: all nodes run the same code.
+// warnf logs a warning only once per format string, because every node would otherwise repeat it.
 func (c *Cluster) warnf(format string, args ...any) {
-	if _, logged := c.warned.LoadOrStore(format, true); !logged {
+	if _, logged := c.loggedWarnings.LoadOrStore(format, true); !logged {
 		c.t.Logf("warning: "+format, args...)
 	}
 }
@@ -31,7 +31,7 @@ func (c *Cluster) checkScorer() {
 		return
 	}
 	stack := f.Stack[strings.Index(f.Stack, "\npanic(")+1:]
-	stack, _, _ = strings.Cut(stack, "\n"+reflect.TypeFor[scoring.Watch]().PkgPath()) // the rest is the scheduler's
+	stack, _, _ = strings.Cut(stack, "\n"+reflect.TypeFor[scoring.Watch]().PkgPath()) // cut the scheduler's frames
 	if c.opts.StrictScorer {
 		c.failf("the scorer's %s\n%s", f.Example, stack)
 	} else {
@@ -39,9 +39,9 @@ func (c *Cluster) checkScorer() {
 	}
 }
 
-// checkConfig warns if the service changed h.Config after Start, when changes have no effect. The service must
+// warnIfConfigChanged warns if the service changed h.Config after Start, when changes have no effect. The service must
 // have returned.
-func (h *Host) checkConfig() {
+func (h *Host) warnIfConfigChanged() {
 	for field, was := range reflect.ValueOf(h.configAtStart).Fields() {
 		is := reflect.ValueOf(h.Config).FieldByIndex(field.Index)
 		same := true
@@ -61,15 +61,16 @@ func (h *Host) checkConfig() {
 	}
 }
 
-// loopback is a listener that other machines could not reach on a real network.
-type loopback struct {
+// loopbackListener wraps a service's listener on a loopback address. The simulated network lets other
+// machines connect to it, although a real network would not.
+type loopbackListener struct {
 	net.Listener
 	host    *Host
 	address string
 }
 
 // Accept implements [net.Listener]. It warns of a connection from another machine.
-func (l loopback) Accept() (net.Conn, error) {
+func (l loopbackListener) Accept() (net.Conn, error) {
 	conn, err := l.Listener.Accept()
 	if err == nil && !strings.HasPrefix(conn.RemoteAddr().String(), l.host.IP+":") {
 		l.host.cluster.warnf("another machine has reached %s on node %s, which a real network would not allow: "+

@@ -27,14 +27,14 @@ type Worker struct {
 	cancel   context.CancelFunc
 	done     chan struct{} // closed when Run has returned, and err is set
 	err      error
-	frozenAt atomic.Int64 // the time at which Pause froze the worker's clock; 0 = not paused
+	pausedAt atomic.Int64 // the time at which Pause froze the worker's clock; 0 = not paused
 
-	cuts        map[cut]bool // guarded by Cluster.mu
-	endExpected bool         // the test knows that it has ended
+	cutLinks     map[linkDirection]bool // guarded by Cluster.mu
+	exitExpected bool                   // the test knows that it has ended
 }
 
-// cut identifies one direction of the link between a worker and a node.
-type cut struct {
+// linkDirection identifies one direction of the link between a worker and a node.
+type linkDirection struct {
 	node     int
 	toWorker bool
 }
@@ -52,10 +52,10 @@ func (c *Cluster) startWorker(cfg worker.Config, wrap func(http.RoundTripper) ht
 	k := len(c.Workers()) + 1
 	w := &Worker{
 		c: c, host: fmt.Sprintf("w%d", k), cfg: cfg, pool: placement.PoolID(cfg.Pool),
-		done: make(chan struct{}), cuts: map[cut]bool{},
+		done: make(chan struct{}), cutLinks: map[linkDirection]bool{},
 	}
-	c.note("StartWorker %s in pool %s", w, cfg.Pool)
-	host, tr := c.net.Host(w.host, fmt.Sprintf("10.1.%d.%d", k/256, k%256)), c.transport()
+	c.journalf("StartWorker %s in pool %s", w, cfg.Pool)
+	host, tr := c.net.Host(w.host, fmt.Sprintf("10.1.%d.%d", k/256, k%256)), c.newHTTPTransport()
 	tr.DialContext = func(ctx context.Context, _, addr string) (net.Conn, error) {
 		ctx, cancel := context.WithTimeout(ctx, 3*time.Second) // as a worker's own client does
 		defer cancel()
@@ -67,7 +67,7 @@ func (c *Cluster) startWorker(cfg worker.Config, wrap func(http.RoundTripper) ht
 		}
 	}
 	if cfg.Own != nil {
-		cfg.Own = w.watch(cfg.Own)
+		cfg.Own = w.withOwnerChecks(cfg.Own)
 	}
 	cfg.Name, cfg.Logger = cmp.Or(cfg.Name, w.host), cmp.Or(cfg.Logger, c.logs.logger(w.host))
 	cfg.HTTPClient, cfg.Awake = &http.Client{Transport: wrap(tr)}, w.leaseClock
@@ -86,21 +86,21 @@ func (c *Cluster) startWorker(cfg worker.Config, wrap func(http.RoundTripper) ht
 	return w
 }
 
-// watch wraps an Own function so that the cluster checks its calls against the ownership invariants.
-func (w *Worker) watch(own holder.Own) holder.Own {
-	own = w.c.services.Watch(placement.NodeID(w.host), own)
+// withOwnerChecks wraps an Own function so that the cluster checks its calls against the ownership invariants.
+func (w *Worker) withOwnerChecks(own holder.Own) holder.Own {
+	own = w.c.ownerTracker.Watch(placement.NodeID(w.host), own)
 	return func(ctx context.Context, o holder.Ownership) error {
 		pool := w.c.newestView().Pool(w.pool)
-		w.c.services.MayOverlap(o.Chain, pool != nil && pool.OnSilence == placement.SilenceContinue)
+		w.c.ownerTracker.MayOverlap(o.Chain, pool != nil && pool.OnSilence == placement.SilenceContinue)
 		return own(ctx, o)
 	}
 }
 
 func (w *Worker) leaseClock() time.Duration {
-	return cmp.Or(time.Duration(w.frozenAt.Load()), leaseClock())
+	return cmp.Or(time.Duration(w.pausedAt.Load()), leaseClock())
 }
 
-// String returns the name of the worker's machine, which its log lines have: w1, w2 and so on.
+// String returns the name of the worker's machine, as it appears in the logs: w1, w2 and so on.
 func (w *Worker) String() string { return w.host }
 
 // Process returns the worker itself, for methods such as Owned, ReportLoad, SetNotReady and Status.
@@ -117,8 +117,8 @@ func (w *Worker) Running() bool {
 // Stop ends the worker gracefully, like SIGTERM, and waits for its end. It hands its chains over first.
 func (w *Worker) Stop() {
 	w.c.t.Helper()
-	w.c.note("Stop worker %s", w)
-	w.mustRun("Stop")
+	w.c.journalf("Stop worker %s", w)
+	w.requireRunning("Stop")
 	w.Resume()
 	w.cancel()
 	if err := w.Ended(); err != nil {
@@ -129,20 +129,20 @@ func (w *Worker) Stop() {
 // Kill ends the worker like kill -9. Its chains are free when its lease has expired.
 func (w *Worker) Kill() {
 	w.c.t.Helper()
-	w.c.note("Kill worker %s", w)
-	w.mustRun("Kill")
-	w.end()
+	w.c.journalf("Kill worker %s", w)
+	w.requireRunning("Kill")
+	w.killIfRunning()
 }
 
-func (w *Worker) mustRun(method string) {
+func (w *Worker) requireRunning(method string) {
 	w.c.t.Helper()
 	if !w.Running() {
 		w.c.t.Fatalf("testcluster: %s: worker %s is not running", method, w)
 	}
 }
 
-// end kills the worker if it is running.
-func (w *Worker) end() {
+// killIfRunning kills the worker if it is running.
+func (w *Worker) killIfRunning() {
 	if w.Running() {
 		w.c.net.Kill(w.host)
 		w.process.Abort()
@@ -155,7 +155,7 @@ func (w *Worker) end() {
 // itself and Ended is not called.
 func (w *Worker) Ended() error {
 	<-w.done
-	w.endExpected = true
+	w.exitExpected = true
 	return w.err
 }
 
@@ -164,21 +164,21 @@ func (w *Worker) Ended() error {
 // those of the next owner. The cluster allows that. Use it to test your fencing
 // (docs/concepts/ownership.md#fencing).
 func (w *Worker) Pause() {
-	w.c.note("Pause worker %s", w)
-	w.c.services.Pause(placement.NodeID(w.host))
-	w.updateFaults(func() { w.frozenAt.CompareAndSwap(0, int64(leaseClock())) })
+	w.c.journalf("Pause worker %s", w)
+	w.c.ownerTracker.Pause(placement.NodeID(w.host))
+	w.updateFaults(func() { w.pausedAt.CompareAndSwap(0, int64(leaseClock())) })
 }
 
 // Resume ends a pause. The worker's clock jumps forward by the length of the pause.
 func (w *Worker) Resume() {
 	if w.paused() {
-		w.c.note("Resume worker %s", w)
-		w.updateFaults(func() { w.frozenAt.Store(0) })
-		w.c.services.Resume(placement.NodeID(w.host))
+		w.c.journalf("Resume worker %s", w)
+		w.updateFaults(func() { w.pausedAt.Store(0) })
+		w.c.ownerTracker.Resume(placement.NodeID(w.host))
 	}
 }
 
-func (w *Worker) paused() bool { return w.frozenAt.Load() != 0 }
+func (w *Worker) paused() bool { return w.pausedAt.Load() != 0 }
 
 // Partition stops all traffic between the worker and these nodes, or all nodes if none is given, in
 // addition to earlier cuts. [Worker.Heal] and [Cluster.Heal] end it.
@@ -202,10 +202,10 @@ func (w *Worker) CutAnswers(nodes ...int) {
 // Heal ends all cuts of this worker.
 func (w *Worker) Heal() {
 	w.updateFaults(func() {
-		if len(w.cuts) > 0 {
-			w.c.note("Heal worker %s", w)
+		if len(w.cutLinks) > 0 {
+			w.c.journalf("Heal worker %s", w)
 		}
-		clear(w.cuts)
+		clear(w.cutLinks)
 	})
 }
 
@@ -216,11 +216,11 @@ func (w *Worker) addCuts(method string, nodes []int, toWorker ...bool) {
 	if len(nodes) == 0 {
 		nodes = w.c.Nodes()
 	}
-	w.c.note("%s worker %s: nodes %v", method, w, nodes)
+	w.c.journalf("%s worker %s: nodes %v", method, w, nodes)
 	for _, i := range nodes {
 		for _, direction := range toWorker {
-			way := cut{w.c.member(i).number, direction}
-			w.updateFaults(func() { w.cuts[way] = true })
+			way := linkDirection{w.c.member(i).number, direction}
+			w.updateFaults(func() { w.cutLinks[way] = true })
 		}
 	}
 }
@@ -237,10 +237,10 @@ func (w *Worker) updateFaults(do func()) {
 func (w *Worker) applyCuts() {
 	for _, m := range w.c.members {
 		paused := m.paused || w.paused()
-		if paused || w.cuts[cut{m.number, false}] {
+		if paused || w.cutLinks[linkDirection{m.number, false}] {
 			w.c.net.CutOneWay(w.host, m.name)
 		}
-		if paused || w.cuts[cut{m.number, true}] {
+		if paused || w.cutLinks[linkDirection{m.number, true}] {
 			w.c.net.CutOneWay(m.name, w.host)
 		}
 	}

@@ -8,58 +8,58 @@ import (
 	"time"
 )
 
-// startHandshake starts the handshake of an accepted connection in a new goroutine. If there are
-// too many unfinished handshakes, it closes the oldest. A normal handshake takes one
+// startHandshake runs the handshake of an accepted connection in a new goroutine. If too many handshakes
+// are unfinished, it closes the oldest. That one has probably stalled, since a normal handshake takes one
 // round trip.
 func (m *Mux) startHandshake(raw net.Conn) {
-	if !m.track(raw, stream{}) {
+	if !m.trackStream(raw, streamInfo{}) {
 		return
 	}
 	m.mu.Lock()
 	var oldest net.Conn
-	if len(m.pending) >= handshakesMax {
-		oldest = m.pending[0]
-		m.pending = slices.Delete(m.pending, 0, 1)
+	if len(m.pendingHandshakes) >= handshakesMax {
+		oldest = m.pendingHandshakes[0]
+		m.pendingHandshakes = slices.Delete(m.pendingHandshakes, 0, 1)
 	}
-	m.pending = append(m.pending, raw)
+	m.pendingHandshakes = append(m.pendingHandshakes, raw)
 	m.mu.Unlock()
 	if oldest != nil {
 		oldest.Close()
 	}
-	m.running.Go(func() {
+	m.handshakeGroup.Go(func() {
 		remote := raw.RemoteAddr().String()
-		if err := m.receive(raw); err != nil {
-			m.countRejection(err)
-			m.untrack(raw)
+		if err := m.acceptStream(raw); err != nil {
+			m.countCertRejection(err)
+			m.untrackStream(raw)
 			raw.Close()
 			// Do not report streams that fail because the Mux is shutting down.
-			if _, refused := errors.AsType[*Refused](err); refused || m.done.Err() == nil {
+			if _, refused := errors.AsType[*Refused](err); refused || m.lifetimeCtx.Err() == nil {
 				m.cfg.OnAcceptError(remote, err)
 			}
 		}
 	})
 }
 
-// receive runs the acceptor's side of the handshake and passes the stream to its
+// acceptStream runs the acceptor's side of the handshake and passes the stream to its
 // listener.
-func (m *Mux) receive(raw net.Conn) error {
-	conn, h, slot, err := m.handshake(raw)
+func (m *Mux) acceptStream(raw net.Conn) error {
+	conn, h, slot, err := m.serverHandshake(raw)
 	m.mu.Lock()
-	m.pending = slices.DeleteFunc(m.pending, func(c net.Conn) bool { return c == raw })
+	m.pendingHandshakes = slices.DeleteFunc(m.pendingHandshakes, func(c net.Conn) bool { return c == raw })
 	m.mu.Unlock()
 	if err != nil {
 		if slot != nil {
-			slot.release()
+			slot.releaseSlot()
 		}
 		return err
 	}
-	slot.add(&Conn{Conn: conn, Kind: h.kind, Peer: h.from, mux: m, raw: raw})
+	slot.enqueue(&Conn{Conn: conn, Kind: h.kind, Peer: h.from, mux: m, rawConn: raw})
 	return nil
 }
 
-// handshake reads the hello, checks it and answers. If it returns a listener, it has
-// reserved a place for the stream there.
-func (m *Mux) handshake(raw net.Conn) (net.Conn, hello, *listener, error) {
+// serverHandshake reads the dialer's hello message, checks it, and replies. If it returns a listener, a
+// slot in that listener's queue is reserved for the stream.
+func (m *Mux) serverHandshake(raw net.Conn) (net.Conn, hello, *listener, error) {
 	fail := func(err error) (net.Conn, hello, *listener, error) { return nil, hello{}, nil, err }
 	if err := raw.SetDeadline(time.Now().Add(m.cfg.Timeout)); err != nil {
 		return fail(err)
@@ -76,20 +76,20 @@ func (m *Mux) handshake(raw net.Conn) (net.Conn, hello, *listener, error) {
 	if err != nil {
 		return fail(m.sendRefusal(conn, own, hello{}, refuseBadHello(own, err), err))
 	}
-	m.notifyPeerAddress(own, h.from, h.at)
-	slot, refused := m.admit(own, h)
+	m.notifyPeerAddress(own, h.from, h.advertised)
+	slot, refused := m.admitStream(own, h)
 	if refused != nil {
 		return fail(m.sendRefusal(conn, own, h, refused, refused))
 	}
-	m.cfg.OnStream(Met{Conn: raw, Advertised: h.at, Targeted: h.to != ""})
-	b, err := reply{from: own, at: m.AdvertiseAddr()}.encode()
+	m.cfg.OnStream(Met{Conn: raw, Advertised: h.advertised, Targeted: h.toInstance != ""})
+	b, err := helloReply{from: own, advertised: m.AdvertiseAddr()}.encode()
 	if err == nil {
 		_, err = conn.Write(b)
 	}
 	if err == nil {
 		err = raw.SetDeadline(time.Time{})
 	}
-	if err == nil && !m.updateStream(raw, stream{kind: h.kind}) {
+	if err == nil && !m.updateStream(raw, streamInfo{kind: h.kind}) {
 		err = net.ErrClosed
 	}
 	if err != nil {
@@ -99,7 +99,7 @@ func (m *Mux) handshake(raw net.Conn) (net.Conn, hello, *listener, error) {
 }
 
 // updateStream updates the record of a stream. It returns false if the stream has been closed.
-func (m *Mux) updateStream(raw net.Conn, s stream) bool {
+func (m *Mux) updateStream(raw net.Conn, s streamInfo) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if _, ok := m.streams[raw]; !ok {
@@ -112,16 +112,16 @@ func (m *Mux) updateStream(raw net.Conn, s stream) bool {
 // refuseBadHello returns the refusal to send for a hello message that could not be read.
 func refuseBadHello(own Identity, err error) *Refused {
 	if ve, ok := errors.AsType[*versionError](err); ok {
-		return refuse(CodeBadVersion, "node %q uses version %d of the node protocol, not %d: run compatible releases",
-			own.Node, version, ve.got)
+		return newRefusal(CodeBadVersion, "node %q uses version %d of the node protocol, not %d: run compatible releases",
+			own.Node, version, ve.peerVersion)
 	}
-	return refuse(CodeBadPreamble, "this is a node port, and %s", err)
+	return newRefusal(CodeBadPreamble, "this is a node port, and %s", err)
 }
 
 // sendRefusal tries to send a refusal and returns the error to report locally.
 func (m *Mux) sendRefusal(conn net.Conn, own Identity, h hello, refused *Refused, cause error) error {
-	b, err := reply{refused: refused, from: own, at: m.AdvertiseAddr()}.encode()
-	if errors.Is(cause, errHTTP) {
+	b, err := helloReply{refused: refused, from: own, advertised: m.AdvertiseAddr()}.encode()
+	if errors.Is(cause, errPeerUsesHTTP) {
 		b = wrongPortResponse()
 	}
 	if err == nil {
@@ -133,9 +133,9 @@ func (m *Mux) sendRefusal(conn net.Conn, own Identity, h hello, refused *Refused
 	return fmt.Errorf("%s stream from node %q of cluster %q: %w", h.kind, h.from.Node, h.from.ClusterName, cause)
 }
 
-// admit runs Config.Vet, the built-in checks and Config.Admit, and then reserves a place
-// with the listener.
-func (m *Mux) admit(own Identity, h hello) (*listener, *Refused) {
+// admitStream runs Config.Vet, the built-in checks and Config.Admit, and then reserves a slot in the
+// listener's queue.
+func (m *Mux) admitStream(own Identity, h hello) (*listener, *Refused) {
 	if r := m.cfg.Vet(h.from); r != nil {
 		return nil, r
 	}
@@ -145,8 +145,8 @@ func (m *Mux) admit(own Identity, h hello) (*listener, *Refused) {
 	if r := m.checkTarget(own, h); r != nil {
 		return nil, r
 	}
-	if !h.kind.known() {
-		return nil, refuse(CodeKindRefused, "node %q does not support streams of %s", own.Node, h.kind)
+	if !h.kind.isKnown() {
+		return nil, newRefusal(CodeKindRefused, "node %q does not support streams of %s", own.Node, h.kind)
 	}
 	if m.cfg.Admit != nil {
 		if r := m.cfg.Admit(h.kind, h.from); r != nil {
@@ -157,10 +157,11 @@ func (m *Mux) admit(own Identity, h hello) (*listener, *Refused) {
 	l := m.listeners[h.kind]
 	m.mu.Unlock()
 	if l == nil || l.isClosed() {
-		return nil, refuse(CodeKindRefused, "node %q does not accept %s streams at the moment", own.Node, h.kind)
+		return nil, newRefusal(CodeKindRefused, "node %q does not accept %s streams at the moment", own.Node, h.kind)
 	}
-	if !l.reserve() {
-		return nil, refuse(CodeOverloaded, "node %q already has %d %s streams waiting: retry later", own.Node, queueMax, h.kind)
+	if !l.reserveSlot() {
+		return nil, newRefusal(CodeOverloaded, "node %q already has %d %s streams waiting: retry later",
+			own.Node, acceptQueueMax, h.kind)
 	}
 	return l, nil
 }

@@ -16,14 +16,15 @@ func CertificateRejected(err error) bool {
 	return ok && op.Op == "remote error" // the peer sent a TLS alert
 }
 
-// Rejections returns how many streams, dialed or accepted, have failed with [CertificateRejected].
-func (m *Mux) Rejections() uint64 { return m.rejections.Load() }
+// Rejections counts the streams, dialed or accepted, that have failed because a TLS certificate was
+// rejected.
+func (m *Mux) Rejections() uint64 { return m.certRejections.Load() }
 
-func (m *Mux) countRejection(err error) {
+func (m *Mux) countCertRejection(err error) {
 	if CertificateRejected(err) {
-		m.rejections.Add(1)
+		m.certRejections.Add(1)
 	}
 }
 
 // CloseAllStreams closes the open streams of all kinds, so that the next ones need a handshake.
-func (m *Mux) CloseAllStreams() { m.closeStreams(func(stream) bool { return true }) }
+func (m *Mux) CloseAllStreams() { m.closeStreams(func(streamInfo) bool { return true }) }

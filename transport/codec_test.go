@@ -32,8 +32,8 @@ func TestGoldenBytes(t *testing.T) {
 	var got strings.Builder
 	for _, line := range [][2]string{
 		{"hello", frame(hello{kind: KindRaft, from: alice}.encode())},
-		{"accepted", frame(reply{from: alice}.encode())},
-		{"refused", frame(reply{refused: &Refused{Code: "code", Detail: "why"}, from: alice}.encode())},
+		{"accepted", frame(helloReply{from: alice}.encode())},
+		{"refused", frame(helloReply{refused: &Refused{Code: "code", Detail: "why"}, from: alice}.encode())},
 		{"rpc-request", frame(rpcRequest{method: "join", timeout: 1500 * time.Millisecond, body: []byte("body")}.encode())},
 		{"rpc-answer", frame(encodeRPCAnswer([]byte("body"), nil), nil)},
 		{"rpc-error", frame(encodeRPCAnswer(nil, &RPCError{"code", "why"}), nil)},
@@ -58,7 +58,7 @@ func TestGoldenBytes(t *testing.T) {
 // Decoding must return the encoded message, ignore additional fields, and not read beyond
 // the message.
 func TestHandshakeRoundTrip(t *testing.T) {
-	h := hello{kind: KindPull, from: alice, at: "10.0.0.1:7400", to: "i-2"}
+	h := hello{kind: KindPull, from: alice, advertised: "10.0.0.1:7400", toInstance: "i-2"}
 	b := must(h.encode())
 	longer := append(append([]byte{}, b...), 3, 'n', 'e', 'w')
 	longer[headerLen-1] += 4
@@ -72,13 +72,17 @@ func TestHandshakeRoundTrip(t *testing.T) {
 			t.Errorf("%d bytes left for the protocol, want %d", r.Len(), len("the protocol"))
 		}
 	}
-	refused := reply{refused: &Refused{Code: "code", Detail: "two\nlines \x00" + strings.Repeat("é", 300)}, from: alice}
+	refused := helloReply{
+		refused: &Refused{Code: "code", Detail: "two\nlines \x00" + strings.Repeat("é", 300)},
+		from:    alice,
+	}
 	got, err := readReply(bytes.NewReader(must(refused.encode())))
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := reply{refused: &Refused{Code: "code", Detail: "two lines  " + strings.Repeat("é", 122)}, from: alice}
-	if diff := cmp.Diff(want, got, cmp.AllowUnexported(reply{})); diff != "" {
+	want := helloReply{
+		refused: &Refused{Code: "code", Detail: "two lines  " + strings.Repeat("é", 122)}, from: alice}
+	if diff := cmp.Diff(want, got, cmp.AllowUnexported(helloReply{})); diff != "" {
 		t.Error(diff)
 	}
 	for _, bad := range []string{strings.Repeat("x", 256), "a\nb", "\xff"} {
@@ -143,7 +147,7 @@ func FuzzHandshake(f *testing.F) {
 		}
 		if r, err := readReply(bytes.NewReader(in)); err == nil {
 			again, err := readReply(bytes.NewReader(must(r.encode())))
-			if err != nil || !cmp.Equal(again, r, cmp.AllowUnexported(reply{})) {
+			if err != nil || !cmp.Equal(again, r, cmp.AllowUnexported(helloReply{})) {
 				t.Errorf("reply: got %+v, %v, want %+v", again, err, r)
 			}
 		}

@@ -8,16 +8,16 @@ import (
 // Conn is a stream after its handshake.
 type Conn struct {
 	net.Conn
-	Kind Kind     // protocol
+	Kind Kind     // the protocol that the stream carries
 	Peer Identity // claimed identity of the other node
 
-	mux *Mux
-	raw net.Conn
+	mux     *Mux
+	rawConn net.Conn
 }
 
 // Close closes the stream.
 func (c *Conn) Close() error {
-	c.mux.untrack(c.raw)
+	c.mux.untrackStream(c.rawConn)
 	return c.Conn.Close()
 }
 

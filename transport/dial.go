@@ -15,14 +15,14 @@ import (
 func (m *Mux) DialTarget(ctx context.Context, kind Kind, to Target) (*Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, m.cfg.Timeout)
 	defer cancel()
-	defer context.AfterFunc(m.done, cancel)()
+	defer context.AfterFunc(m.lifetimeCtx, cancel)()
 	defer m.trackDial(&pendingDial{to, cancel})()
 	c, err := m.dial(ctx, kind, to)
-	m.countRejection(err)
+	m.countCertRejection(err)
 	switch {
 	case err == nil:
 		return c, nil
-	case m.done.Err() != nil:
+	case m.lifetimeCtx.Err() != nil:
 		err = net.ErrClosed
 	case to.Instance != "" && !errors.Is(ctx.Err(), context.Canceled):
 		m.cfg.OnDialFailed(to)
@@ -32,7 +32,7 @@ func (m *Mux) DialTarget(ctx context.Context, kind Kind, to Target) (*Conn, erro
 
 // pendingDial is a dial in progress.
 type pendingDial struct {
-	to     Target
+	target Target
 	cancel context.CancelFunc
 }
 
@@ -40,11 +40,11 @@ type pendingDial struct {
 func (m *Mux) trackDial(d *pendingDial) (done func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.dials[d] = true
+	m.pendingDials[d] = true
 	return func() {
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		delete(m.dials, d)
+		delete(m.pendingDials, d)
 	}
 }
 
@@ -74,14 +74,14 @@ func (m *Mux) ConnectionRefused(ctx context.Context, addr string) bool {
 }
 
 func (m *Mux) dial(ctx context.Context, kind Kind, to Target) (*Conn, error) {
-	if err := to.check(); err != nil {
+	if err := to.checkDialable(); err != nil {
 		return nil, err
 	}
 	raw, err := m.cfg.Network.Dial(ctx, to.Address)
 	if err != nil {
 		return nil, err
 	}
-	if !m.track(raw, stream{kind: kind}) {
+	if !m.trackStream(raw, streamInfo{kind: kind}) {
 		return nil, net.ErrClosed
 	}
 	// Interrupt the handshake when ctx ends.
@@ -90,15 +90,15 @@ func (m *Mux) dial(ctx context.Context, kind Kind, to Target) (*Conn, error) {
 	if !stop() {
 		err = fmt.Errorf("no answer to the handshake: %w", ctx.Err())
 	}
-	if err == nil && !to.anyone && !m.updateStream(raw, stream{kind, peer.Instance, peer.Process}) {
+	if err == nil && !to.anyInstance && !m.updateStream(raw, streamInfo{kind, peer.Instance, peer.Process}) {
 		err = net.ErrClosed
 	}
 	if err != nil {
-		m.untrack(raw)
+		m.untrackStream(raw)
 		raw.Close()
 		return nil, err
 	}
-	return &Conn{Conn: conn, Kind: kind, Peer: peer, mux: m, raw: raw}, nil
+	return &Conn{Conn: conn, Kind: kind, Peer: peer, mux: m, rawConn: raw}, nil
 }
 
 // clientHandshake runs the dialer's side of the handshake.
@@ -112,7 +112,7 @@ func (m *Mux) clientHandshake(raw net.Conn, kind Kind, to Target) (net.Conn, Ide
 		}
 	}
 	own := m.identity()
-	b, err := hello{kind: kind, from: own, at: m.AdvertiseAddr(), to: to.Instance}.encode()
+	b, err := hello{kind: kind, from: own, advertised: m.AdvertiseAddr(), toInstance: to.Instance}.encode()
 	if err != nil {
 		return fail(err)
 	}
@@ -123,7 +123,7 @@ func (m *Mux) clientHandshake(raw net.Conn, kind Kind, to Target) (net.Conn, Ide
 	if err != nil {
 		return fail(err)
 	}
-	m.notifyPeerAddress(own, rep.from, rep.at)
+	m.notifyPeerAddress(own, rep.from, rep.advertised)
 	if rep.refused != nil {
 		m.cfg.OnDialRefused(rep.refused)
 	}
@@ -134,7 +134,7 @@ func (m *Mux) clientHandshake(raw net.Conn, kind Kind, to Target) (net.Conn, Ide
 	if r := checkPeer(own, rep.from); r != nil {
 		return fail(r)
 	}
-	m.cfg.OnStream(Met{Conn: raw, Advertised: rep.at})
+	m.cfg.OnStream(Met{Conn: raw, Advertised: rep.advertised})
 	return conn, rep.from, nil
 }
 

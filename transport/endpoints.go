@@ -9,7 +9,7 @@ import (
 type Met struct {
 	Conn       net.Conn // use it only to read the local and remote addresses
 	Advertised string   // the peer's advertised address; "" if an older release sent none
-	Targeted   bool     // the peer has dialed this instance, not whichever node answers
+	Targeted   bool     // the peer asked for this node's instance id, instead of dialing only an address
 }
 
 // Ends returns the IP addresses of both ends of a stream, and whether they are on different machines.

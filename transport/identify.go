@@ -25,22 +25,22 @@ const (
 	ProtocolOther
 )
 
-// Identify finds out which protocol the port at addr speaks, after a stream to it has failed with the error
-// cause. The error alone seldom tells: given a node's handshake, an HTTP server waits for the end of the line,
-// and a TLS server hangs up. So Identify sends an HTTP request, which HTTPS servers also answer, and then a
-// TLS hello.
+// Identify finds out which protocol the port at addr speaks, after a stream to it has failed. The last
+// argument is that stream's error. The error alone seldom tells: given a node's handshake, an HTTP server
+// waits for the end of the line, and a TLS server hangs up. So Identify sends an HTTP request, which HTTPS
+// servers also answer, and then a TLS hello.
 func Identify(ctx context.Context, network Network, addr string, cause error) Protocol {
 	var answer []byte
 	withConn(ctx, network, addr, func(conn net.Conn) {
 		_, _ = io.WriteString(conn, "GET /livez HTTP/1.0\r\n\r\n") // only the answer matters
-		answer, _ = io.ReadAll(io.LimitReader(conn, bodyMax))
+		answer, _ = io.ReadAll(io.LimitReader(conn, handshakeBodyMax))
 	})
 	switch {
 	case bytes.Equal(answer, wrongPortResponse()):
 		return ProtocolNode
 	case bytes.HasPrefix(answer, []byte("HTTP/")):
 		return ProtocolHTTP
-	case len(answer) > 0, errors.Is(cause, errMagic):
+	case len(answer) > 0, errors.Is(cause, errBadMagic):
 		return ProtocolOther
 	}
 	withConn(ctx, network, addr, func(conn net.Conn) {

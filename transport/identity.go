@@ -35,8 +35,8 @@ func (k Kind) String() string {
 	return fmt.Sprintf("kind %d", uint8(k))
 }
 
-// known reports whether the kind is one of the constants above.
-func (k Kind) known() bool { return k >= KindRaft && k <= KindPull }
+// isKnown reports whether the kind is one of the constants above.
+func (k Kind) isKnown() bool { return k >= KindRaft && k <= KindPull }
 
 // Identity identifies one end of a stream. Each field has at most 255 bytes of printable
 // UTF-8.
@@ -70,8 +70,8 @@ type Refused struct {
 // Error returns code and detail in one line.
 func (r *Refused) Error() string { return fmt.Sprintf("refused (%s): %s", r.Code, r.Detail) }
 
-// refuse builds a Refused.
-func refuse(code, format string, args ...any) *Refused {
+// newRefusal builds a Refused.
+func newRefusal(code, format string, args ...any) *Refused {
 	return &Refused{Code: code, Detail: fmt.Sprintf(format, args...)}
 }
 
@@ -79,20 +79,22 @@ func refuse(code, format string, args ...any) *Refused {
 func checkPeer(own, peer Identity) *Refused {
 	switch {
 	case own.ClusterName != peer.ClusterName:
-		return refuse(CodeWrongClusterName, "node %q belongs to cluster %q, not %q: check --join and --cluster",
+		return newRefusal(CodeWrongClusterName, "node %q belongs to cluster %q, not %q: check --join and --cluster",
 			own.Node, own.ClusterName, peer.ClusterName)
 	case own.ClusterID != "" && peer.ClusterID != "" && own.ClusterID != peer.ClusterID:
-		return refuse(CodeWrongClusterID, "node %q belongs to another cluster named %q, with id %s instead of %s: check --join",
+		return newRefusal(CodeWrongClusterID,
+			"node %q belongs to another cluster named %q, with id %s instead of %s: check --join",
 			own.Node, own.ClusterName, own.ClusterID, peer.ClusterID)
 	case own.Instance != "" && own.Instance == peer.Instance && own.Process != peer.Process:
-		return refuse(CodeDuplicateInstance, "instance %s is already running as node %q: stop one of the two processes, and do not copy data directories",
+		return newRefusal(CodeDuplicateInstance,
+			"instance %s is already running as node %q: stop one of the two processes, and do not copy data directories",
 			own.Instance, own.Node)
 	}
 	return nil
 }
 
-// oneLine makes untrusted text printable on one line of at most fieldMax bytes.
-func oneLine(s string) string {
+// sanitizeLine makes untrusted text printable on one line of at most fieldBytesMax bytes.
+func sanitizeLine(s string) string {
 	s = strings.ToValidUTF8(s, "?")
 	s = strings.Map(func(r rune) rune {
 		if !unicode.IsPrint(r) {
@@ -100,11 +102,11 @@ func oneLine(s string) string {
 		}
 		return r
 	}, s)
-	if len(s) > fieldMax {
-		s = strings.ToValidUTF8(s[:fieldMax], "")
+	if len(s) > fieldBytesMax {
+		s = strings.ToValidUTF8(s[:fieldBytesMax], "")
 	}
 	return s
 }
 
-// isPrintable reports whether oneLine would not change s.
-func isPrintable(s string) bool { return s == oneLine(s) }
+// isPrintable reports whether sanitizeLine would not change s.
+func isPrintable(s string) bool { return s == sanitizeLine(s) }

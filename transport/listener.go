@@ -16,28 +16,28 @@ func (m *Mux) Accept(kind Kind) net.Listener {
 		l = &listener{
 			mux:    m,
 			kind:   kind,
-			queue:  make(chan *Conn, queueMax),
+			queue:  make(chan *Conn, acceptQueueMax),
 			closed: make(chan struct{}),
 		}
 		m.listeners[kind] = l
 	}
 	m.mu.Unlock()
-	if m.done.Err() != nil {
+	if m.lifetimeCtx.Err() != nil {
 		l.Close() // shutdown may have missed this listener
 	}
 	return l
 }
 
-// listener is a bounded queue of accepted streams. A place is reserved before the
-// handshake accepts the stream, so adding the stream never blocks.
+// listener is a bounded queue of accepted streams. A slot is reserved before the handshake accepts the
+// stream, so adding the stream never blocks.
 type listener struct {
 	mux    *Mux
 	kind   Kind
 	queue  chan *Conn
 	closed chan struct{} // closed while mu is held
 
-	mu       sync.Mutex
-	reserved int // places in queue that are filled, or promised to a handshake
+	mu            sync.Mutex
+	reservedSlots int // slots in the queue that are filled, or promised to a handshake
 }
 
 func (l *listener) isClosed() bool {
@@ -49,30 +49,30 @@ func (l *listener) isClosed() bool {
 	}
 }
 
-// reserve reserves a place in the queue. It returns false if the queue is full.
-func (l *listener) reserve() bool {
+// reserveSlot claims room in the queue for one stream. It returns false if the queue is full.
+func (l *listener) reserveSlot() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.reserved >= queueMax {
+	if l.reservedSlots >= acceptQueueMax {
 		return false
 	}
-	l.reserved++
+	l.reservedSlots++
 	return true
 }
 
-// release releases a reserved place.
-func (l *listener) release() {
+// releaseSlot frees the room that reserveSlot has claimed.
+func (l *listener) releaseSlot() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.reserved--
+	l.reservedSlots--
 }
 
-// add puts a stream into its reserved place, or closes it if the listener is closed.
-func (l *listener) add(c *Conn) {
+// enqueue puts a stream into its reserved slot, or closes it if the listener is closed.
+func (l *listener) enqueue(c *Conn) {
 	l.mu.Lock()
 	open := !l.isClosed()
 	if open {
-		l.queue <- c // never blocks: the place is reserved
+		l.queue <- c // never blocks: the slot is reserved
 	}
 	l.mu.Unlock()
 	if !open {
@@ -87,7 +87,7 @@ func (l *listener) Accept() (net.Conn, error) {
 	}
 	select {
 	case c := <-l.queue:
-		l.release()
+		l.releaseSlot()
 		return c, nil
 	case <-l.closed:
 		return nil, l.errClosed()

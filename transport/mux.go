@@ -17,11 +17,12 @@ import (
 const (
 	defaultTimeout = 5 * time.Second // for a dial with its handshake, and for an accepted handshake
 	handshakesMax  = 1024            // unfinished accepted handshakes; beyond that, the oldest is closed
-	queueMax       = 1024            // accepted streams of one kind that wait for Accept
+	acceptQueueMax = 1024            // accepted streams of one kind that wait for Accept
 	bindAttempts   = 16              // with port 0: attempts to find a port that is free for TCP and UDP
 )
 
-// ErrUnsecured is wrapped by the errors of [Wrap].
+// ErrUnsecured marks the error of a stream for which a function of [Wrap] failed, as in a failed TLS
+// handshake.
 var ErrUnsecured = errors.New("cannot secure the stream")
 
 // Wrap adds a layer such as TLS below the handshake. Either function may be nil. They
@@ -138,23 +139,23 @@ func isUnspecifiedHost(host string) bool {
 // Mux is a node's port. It accepts streams and distributes them by kind, and it dials
 // other nodes. It tracks each stream until the stream is closed.
 type Mux struct {
-	cfg     Config
-	process string
-	done    context.Context // canceled by Close
-	end     context.CancelFunc
-	running sync.WaitGroup // the goroutines that run incoming handshakes
+	cfg            Config
+	processID      string
+	lifetimeCtx    context.Context // canceled by Close
+	cancelLifetime context.CancelFunc
+	handshakeGroup sync.WaitGroup // the goroutines that run incoming handshakes
 
-	rejections atomic.Uint64
+	certRejections atomic.Uint64
 
-	mu        sync.Mutex
-	tcp       net.Listener
-	udp       net.PacketConn
-	advertise string
-	started   bool
-	listeners map[Kind]*listener
-	streams   map[net.Conn]stream // open streams by their network connection
-	dials     map[*pendingDial]bool
-	pending   []net.Conn // accepted with an unfinished handshake, oldest first
+	mu                sync.Mutex
+	tcp               net.Listener
+	udp               net.PacketConn
+	advertiseAddr     string
+	started           bool
+	listeners         map[Kind]*listener
+	streams           map[net.Conn]streamInfo // open streams by their network connection
+	pendingDials      map[*pendingDial]bool
+	pendingHandshakes []net.Conn // accepted with an unfinished handshake, oldest first
 }
 
 // New checks the configuration and returns a Mux that is not bound.
@@ -164,13 +165,13 @@ func New(cfg Config) (*Mux, error) {
 	}
 	done, end := context.WithCancel(context.Background())
 	return &Mux{
-		cfg:       cfg,
-		process:   rand.Text(),
-		done:      done,
-		end:       end,
-		listeners: make(map[Kind]*listener),
-		dials:     make(map[*pendingDial]bool),
-		streams:   make(map[net.Conn]stream),
+		cfg:            cfg,
+		processID:      rand.Text(),
+		lifetimeCtx:    done,
+		cancelLifetime: end,
+		listeners:      make(map[Kind]*listener),
+		pendingDials:   make(map[*pendingDial]bool),
+		streams:        make(map[net.Conn]streamInfo),
 	}, nil
 }
 
@@ -179,32 +180,32 @@ func New(cfg Config) (*Mux, error) {
 func (m *Mux) Bind() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.done.Err() != nil {
+	if m.lifetimeCtx.Err() != nil {
 		return fmt.Errorf("bind %s: %w", m.cfg.Listen, net.ErrClosed)
 	}
 	if m.tcp != nil {
 		return fmt.Errorf("bind %s: already bound", m.cfg.Listen)
 	}
-	tcp, udp, err := bindBoth(m.cfg.Network, m.cfg.Listen)
+	tcp, udp, err := bindTCPAndUDP(m.cfg.Network, m.cfg.Listen)
 	if err != nil {
 		return err
 	}
 	bound := tcp.Addr().String()
-	m.advertise = bound
+	m.advertiseAddr = bound
 	if m.cfg.Advertise != "" {
 		host, port, _ := net.SplitHostPort(m.cfg.Advertise) // validate has checked it
 		if port == "0" || port == "" {
 			_, port, _ = net.SplitHostPort(bound)
 		}
-		m.advertise = net.JoinHostPort(host, port)
+		m.advertiseAddr = net.JoinHostPort(host, port)
 	}
 	m.tcp, m.udp = tcp, udp
 	return nil
 }
 
-// bindBoth binds TCP and UDP on the same port. With port 0, it retries if UDP is in use
+// bindTCPAndUDP binds TCP and UDP on the same port. With port 0, it retries if UDP is in use
 // on the chosen port.
-func bindBoth(network Network, addr string) (net.Listener, net.PacketConn, error) {
+func bindTCPAndUDP(network Network, addr string) (net.Listener, net.PacketConn, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
 		return nil, nil, fmt.Errorf("listen address %q is not host:port: %w", addr, err)
@@ -242,7 +243,7 @@ func bindError(proto, addr string, err error) error {
 func (m *Mux) AdvertiseAddr() string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.advertise
+	return m.advertiseAddr
 }
 
 // PacketConn returns the UDP socket, or nil before Bind. The Mux closes it on shutdown.
@@ -281,7 +282,7 @@ func (m *Mux) SendPacket(ctx context.Context, b []byte, addr string) error {
 func (m *Mux) identity() Identity {
 	id := m.cfg.Identity()
 	if id.Process == "" {
-		id.Process = m.process
+		id.Process = m.processID
 	}
 	return id
 }

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// resolvedMax limits the number of addresses of a name.
-const resolvedMax = 64
+// resolvedAddrsMax limits how many IP addresses Resolve returns for one host name.
+const resolvedAddrsMax = 64
 
 // Network is the machine's network, or a simulated one in tests. All addresses have the
 // form "host:port".
@@ -26,18 +26,18 @@ type Network interface {
 
 // System returns the machine's network. TCP keepalive detects a vanished peer within about
 // half a minute.
-func System() Network { return system{} }
+func System() Network { return systemNetwork{} }
 
-type system struct{}
+type systemNetwork struct{}
 
-// keepalive returns settings that detect a dead peer after 10 s + 4 × 5 s.
-func keepalive() net.KeepAliveConfig {
+// keepAliveConfig returns settings that detect a dead peer after 10 s + 4 × 5 s.
+func keepAliveConfig() net.KeepAliveConfig {
 	return net.KeepAliveConfig{Enable: true, Idle: 10 * time.Second, Interval: 5 * time.Second, Count: 4}
 }
 
 // Listen implements Network.
-func (system) Listen(addr string) (net.Listener, error) {
-	lc := net.ListenConfig{KeepAliveConfig: keepalive()}
+func (systemNetwork) Listen(addr string) (net.Listener, error) {
+	lc := net.ListenConfig{KeepAliveConfig: keepAliveConfig()}
 	ln, err := lc.Listen(context.Background(), "tcp", addr)
 	if err != nil {
 		return nil, err
@@ -46,13 +46,13 @@ func (system) Listen(addr string) (net.Listener, error) {
 }
 
 // ListenPacket implements Network.
-func (system) ListenPacket(addr string) (net.PacketConn, error) {
+func (systemNetwork) ListenPacket(addr string) (net.PacketConn, error) {
 	return net.ListenPacket("udp", addr)
 }
 
 // Dial implements Network.
-func (system) Dial(ctx context.Context, addr string) (net.Conn, error) {
-	d := net.Dialer{KeepAliveConfig: keepalive()}
+func (systemNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	d := net.Dialer{KeepAliveConfig: keepAliveConfig()}
 	c, err := d.DialContext(ctx, "tcp", addr)
 	if err != nil {
 		return nil, err
@@ -68,7 +68,7 @@ func (system) Dial(ctx context.Context, addr string) (net.Conn, error) {
 }
 
 // Resolve implements Network with the machine's resolver.
-func (system) Resolve(ctx context.Context, addr string) ([]string, error) {
+func (systemNetwork) Resolve(ctx context.Context, addr string) ([]string, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
 		return nil, fmt.Errorf("address %q is not host:port: %w", addr, err)
@@ -77,7 +77,7 @@ func (system) Resolve(ctx context.Context, addr string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	ips = ips[:min(len(ips), resolvedMax)]
+	ips = ips[:min(len(ips), resolvedAddrsMax)]
 	slices.Sort(ips)
 	out := make([]string, 0, len(ips))
 	for _, ip := range slices.Compact(ips) {

@@ -12,28 +12,28 @@ import (
 //
 //	magic "HOLD" | version u8 | kind or status u8 | length of the body u16, big endian | body
 //
-// The body is a list of fields, each preceded by its length as u8. The hello contains
-// cluster name, cluster id, node, instance and process. The reply contains code and
-// detail, both empty if accepted, and then the same five fields. Both may continue with
-// the sender's advertised address, and the hello then with the instance that it is meant for.
-// Further fields are ignored, so later releases may add some. Header, code and detail must
-// never change, because they tell a node with another version why it is refused.
+// The body is a list of fields, each preceded by its length as u8. The hello contains cluster name, cluster
+// id, node, instance and process. The reply contains code and detail, both empty if accepted, and then the
+// same five fields. In both messages, the sender's advertised address may follow. After that, the hello may
+// name the instance that it is meant for. Further fields are ignored, so later releases may add some.
+// Header, code and detail must never change, because they tell a node with another version why it is
+// refused.
 const (
-	magic     = "HOLD"
-	version   = 1
-	headerLen = 8
-	fieldMax  = 255
-	bodyMax   = 4096
+	magic            = "HOLD"
+	version          = 1
+	headerLen        = 8
+	fieldBytesMax    = 255
+	handshakeBodyMax = 4096
 
 	statusAccepted = 0
 	statusRefused  = 1
 )
 
 var (
-	errMagic  = errors.New("the peer does not use the node protocol")
-	errHTTP   = errors.New("the peer uses HTTP, which another port serves")
-	errBody   = errors.New("malformed handshake")
-	errStatus = errors.New("unknown status in the answer to the handshake")
+	errBadMagic      = errors.New("the peer does not use the node protocol")
+	errPeerUsesHTTP  = errors.New("the peer uses HTTP, which another port serves")
+	errBadHandshake  = errors.New("malformed handshake")
+	errUnknownStatus = errors.New("unknown status in the answer to the handshake")
 )
 
 // wrongPortResponse returns an HTTP error for API clients that use the wrong port.
@@ -44,44 +44,45 @@ func wrongPortResponse() []byte {
 }
 
 // versionError means that the peer uses another version of the protocol.
-type versionError struct{ got byte }
+type versionError struct{ peerVersion byte }
 
 // Error names both versions.
 func (e *versionError) Error() string {
-	return fmt.Sprintf("the peer uses version %d of the node protocol, this node uses %d", e.got, version)
+	return fmt.Sprintf("the peer uses version %d of the node protocol, this node uses %d", e.peerVersion, version)
 }
 
 // hello is the first message, sent by the dialer.
 type hello struct {
-	kind Kind
-	from Identity
-	at   string // advertised address of the dialer; "" = not sent
-	to   string // instance that the stream is meant for; "" = any
+	kind       Kind
+	from       Identity
+	advertised string // advertised address of the dialer; "" = not sent
+	toInstance string // instance that the stream is meant for; "" = any
 }
 
-// reply is the answer of the acceptor. refused is nil if it accepts.
-type reply struct {
-	refused *Refused
-	from    Identity
-	at      string // advertised address of the acceptor; "" = not sent
+// helloReply is the answer of the acceptor. refused is nil if it accepts.
+type helloReply struct {
+	refused    *Refused
+	from       Identity
+	advertised string // advertised address of the acceptor; "" = not sent
 }
 
 // encode returns an error if a field of the identity is too long or not printable.
 func (h hello) encode() ([]byte, error) {
-	return appendMessage(byte(h.kind), h.from.fields(h.at, h.to))
+	return encodeMessage(byte(h.kind), h.from.wireFields(h.advertised, h.toInstance))
 }
 
 // encode returns an error if a field of the identity is too long or not printable.
-func (r reply) encode() ([]byte, error) {
+func (r helloReply) encode() ([]byte, error) {
 	if r.refused == nil {
-		return appendMessage(statusAccepted, append([]string{"", ""}, r.from.fields(r.at)...))
+		return encodeMessage(statusAccepted, append([]string{"", ""}, r.from.wireFields(r.advertised)...))
 	}
-	head := []string{oneLine(r.refused.Code), oneLine(r.refused.Detail)}
-	return appendMessage(statusRefused, append(head, r.from.fields(r.at)...))
+	head := []string{sanitizeLine(r.refused.Code), sanitizeLine(r.refused.Detail)}
+	return encodeMessage(statusRefused, append(head, r.from.wireFields(r.advertised)...))
 }
 
-// fields returns the identity, followed by optional fields up to the last that is set.
-func (id Identity) fields(optional ...string) []string {
+// wireFields returns the identity as handshake fields, followed by the optional fields. Empty optional
+// fields at the end are omitted.
+func (id Identity) wireFields(optional ...string) []string {
 	for len(optional) > 0 && optional[len(optional)-1] == "" {
 		optional = optional[:len(optional)-1]
 	}
@@ -96,17 +97,17 @@ func optionalField(f []string, i int) string {
 	return ""
 }
 
-// identityOf reverses fields; f must have at least five elements.
-func identityOf(f []string) Identity {
+// identityFromFields is the inverse of Identity.wireFields. f must have at least five elements.
+func identityFromFields(f []string) Identity {
 	return Identity{ClusterName: f[0], ClusterID: f[1], Node: f[2], Instance: f[3], Process: f[4]}
 }
 
-func appendMessage(tag byte, fields []string) ([]byte, error) {
+func encodeMessage(tag byte, fields []string) ([]byte, error) {
 	b := append(make([]byte, 0, 256), magic...)
 	b = append(b, version, tag, 0, 0)
 	for _, f := range fields {
-		if len(f) > fieldMax || !isPrintable(f) {
-			return nil, fmt.Errorf("%q cannot be sent in a handshake: more than %d bytes, or not printable", f, fieldMax)
+		if len(f) > fieldBytesMax || !isPrintable(f) {
+			return nil, fmt.Errorf("%q cannot be sent in a handshake: more than %d bytes, or not printable", f, fieldBytesMax)
 		}
 		b = append(b, byte(len(f)))
 		b = append(b, f...)
@@ -123,13 +124,13 @@ func readMessage(r io.Reader) (ver, tag byte, fields []string, err error) {
 	}
 	if string(head[:len(magic)]) != magic {
 		if method, _, ok := strings.Cut(string(head[:]), " "); ok && method != "" && strings.Trim(method, "ABCDEFGHIJKLMNOPQRSTUVWXYZ") == "" {
-			return 0, 0, nil, errHTTP
+			return 0, 0, nil, errPeerUsesHTTP
 		}
-		return 0, 0, nil, errMagic
+		return 0, 0, nil, errBadMagic
 	}
 	n := int(binary.BigEndian.Uint16(head[headerLen-2:]))
-	if n > bodyMax {
-		return 0, 0, nil, fmt.Errorf("%w: %d bytes announced, at most %d allowed", errBody, n, bodyMax)
+	if n > handshakeBodyMax {
+		return 0, 0, nil, fmt.Errorf("%w: %d bytes announced, at most %d allowed", errBadHandshake, n, handshakeBodyMax)
 	}
 	body := make([]byte, n)
 	if _, err := io.ReadFull(r, body); err != nil {
@@ -138,11 +139,11 @@ func readMessage(r io.Reader) (ver, tag byte, fields []string, err error) {
 	for len(body) > 0 {
 		n := int(body[0])
 		if len(body) < 1+n {
-			return 0, 0, nil, errBody
+			return 0, 0, nil, errBadHandshake
 		}
 		f := string(body[1 : 1+n])
 		if !isPrintable(f) {
-			return 0, 0, nil, fmt.Errorf("%w: unprintable characters", errBody)
+			return 0, 0, nil, fmt.Errorf("%w: unprintable characters", errBadHandshake)
 		}
 		fields = append(fields, f)
 		body = body[1+n:]
@@ -159,29 +160,31 @@ func readHello(r io.Reader) (hello, error) {
 	case ver != version:
 		return hello{}, &versionError{ver}
 	case len(f) < 5:
-		return hello{}, errBody
+		return hello{}, errBadHandshake
 	}
-	return hello{kind: Kind(tag), from: identityOf(f), at: optionalField(f, 5), to: optionalField(f, 6)}, nil
+	return hello{
+		kind: Kind(tag), from: identityFromFields(f), advertised: optionalField(f, 5), toInstance: optionalField(f, 6),
+	}, nil
 }
 
 // readReply reads the acceptor's answer. It understands refusals of any version.
-func readReply(r io.Reader) (reply, error) {
+func readReply(r io.Reader) (helloReply, error) {
 	ver, tag, f, err := readMessage(r)
 	switch {
 	case err != nil:
-		return reply{}, err
+		return helloReply{}, err
 	case tag == statusRefused && len(f) >= 2:
-		rep := reply{refused: &Refused{Code: f[0], Detail: f[1]}}
+		rep := helloReply{refused: &Refused{Code: f[0], Detail: f[1]}}
 		if ver == version && len(f) >= 7 {
-			rep.from, rep.at = identityOf(f[2:]), optionalField(f, 7)
+			rep.from, rep.advertised = identityFromFields(f[2:]), optionalField(f, 7)
 		}
 		return rep, nil
 	case ver != version:
-		return reply{}, &versionError{ver}
+		return helloReply{}, &versionError{ver}
 	case tag != statusAccepted:
-		return reply{}, errStatus
+		return helloReply{}, errUnknownStatus
 	case len(f) < 7:
-		return reply{}, errBody
+		return helloReply{}, errBadHandshake
 	}
-	return reply{from: identityOf(f[2:]), at: optionalField(f, 7)}, nil
+	return helloReply{from: identityFromFields(f[2:]), advertised: optionalField(f, 7)}, nil
 }

@@ -15,10 +15,10 @@ const (
 	RPCBodyMax    = 4 << 20         // bytes of a request's or an answer's body
 	RPCTimeoutMax = 5 * time.Minute // limit of a call's duration, and its default timeout
 
-	rpcBufferBytes = 512              // enough for all that precedes the body of a request
-	rpcReadTimeout = 10 * time.Second // to read a request
-	rpcSendTimeout = 10 * time.Second // to write an answer
-	rpcEndTimeout  = time.Second      // to read or write, once the server's context has ended
+	rpcBufferBytes     = 512              // size of the read buffer; a request's header always fits
+	rpcReadTimeout     = 10 * time.Second // to read a request
+	rpcSendTimeout     = 10 * time.Second // to write an answer
+	rpcShutdownTimeout = time.Second      // to read or write, once the server's context has ended
 )
 
 // Codes of an RPCError from this package. Handlers define their own.
@@ -52,14 +52,14 @@ func Call(ctx context.Context, m *Mux, addr, method string, body []byte) ([]byte
 // each call and waits until ctx ends, but not longer than RPCTimeoutMax. The error wraps
 // a *Refused if the stream was refused, and an *RPCError if the handler failed.
 func CallTarget(ctx context.Context, m *Mux, to Target, method string, body []byte) ([]byte, error) {
-	answer, err := call(ctx, m, to, method, body)
+	answer, err := dialAndCall(ctx, m, to, method, body)
 	if err != nil {
 		return nil, fmt.Errorf("rpc %s: %w", method, err)
 	}
 	return answer, nil
 }
 
-func call(ctx context.Context, m *Mux, to Target, method string, body []byte) ([]byte, error) {
+func dialAndCall(ctx context.Context, m *Mux, to Target, method string, body []byte) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, RPCTimeoutMax)
 	defer cancel()
 	conn, err := m.DialTarget(ctx, KindRPC, to)
@@ -67,11 +67,11 @@ func call(ctx context.Context, m *Mux, to Target, method string, body []byte) ([
 		return nil, err
 	}
 	defer conn.Close()
-	return exchange(ctx, conn, to.Address, method, body)
+	return callOnStream(ctx, conn, to.Address, method, body)
 }
 
-// exchange makes one call on a stream to addr. ctx must have a deadline.
-func exchange(ctx context.Context, conn *Conn, addr, method string, body []byte) ([]byte, error) {
+// callOnStream makes one call on a stream to addr. ctx must have a deadline.
+func callOnStream(ctx context.Context, conn *Conn, addr, method string, body []byte) ([]byte, error) {
 	deadline, _ := ctx.Deadline()
 	req, err := rpcRequest{method: method, timeout: time.Until(deadline), body: body}.encode()
 	if err != nil {
@@ -104,8 +104,8 @@ func ServeRPC(ctx context.Context, l net.Listener, handler RPCHandler) error {
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { l.Close() })()
 	slots := &callSlots{classes: map[callClass]*classSlots{}}
-	members := &openStreams{max: memberStreamsMax}
-	strangers := &openStreams{max: strangerStreamsMax}
+	members := &streamLimiter{max: memberStreamsMax}
+	strangers := &streamLimiter{max: nonMemberStreamsMax}
 	for {
 		conn, err := l.Accept()
 		if err != nil {
@@ -114,15 +114,17 @@ func ServeRPC(ctx context.Context, l net.Listener, handler RPCHandler) error {
 			}
 			return fmt.Errorf("rpc: %w", err)
 		}
-		stream := rpcStream{Conn: conn, in: bufio.NewReaderSize(conn, rpcBufferBytes), member: memberOf(conn)}
+		stream := rpcStream{
+			Conn: conn, reader: bufio.NewReaderSize(conn, rpcBufferBytes), peerInstance: memberInstanceOf(conn),
+		}
 		open := members
-		if stream.member == "" {
+		if stream.peerInstance == "" {
 			open = strangers
 		}
 		serving, end := context.WithCancel(ctx)
 		remove := open.add(func() {
 			end()
-			handlers.Go(func() { conn.Close() }) // with TLS, it may block
+			handlers.Go(func() { conn.Close() }) // in a goroutine, because closing a TLS connection may block
 		})
 		handlers.Go(func() {
 			defer remove()
@@ -138,8 +140,8 @@ func ServeRPC(ctx context.Context, l net.Listener, handler RPCHandler) error {
 // rpcStream is an accepted stream of calls.
 type rpcStream struct {
 	net.Conn
-	in     *bufio.Reader
-	member string // the peer's instance, or "" if the peer lacks this cluster's id
+	reader       *bufio.Reader
+	peerInstance string // the peer's instance, or "" if the peer lacks this cluster's id
 }
 
 // awaitCall waits for another call on the stream, and reports whether one comes.
@@ -147,7 +149,7 @@ func awaitCall(ctx context.Context, conn rpcStream) bool {
 	_ = conn.SetDeadline(time.Now().Add(rpcReadTimeout))
 	stop := context.AfterFunc(ctx, func() { conn.SetDeadline(time.Unix(1, 0)) })
 	defer stop()
-	_, err := conn.in.Peek(1)
+	_, err := conn.reader.Peek(1)
 	return err == nil
 }
 
@@ -156,30 +158,30 @@ func awaitCall(ctx context.Context, conn rpcStream) bool {
 // may follow.
 func serveCall(ctx context.Context, conn rpcStream, slots *callSlots, handler RPCHandler) (more bool) {
 	_ = conn.SetReadDeadline(time.Now().Add(rpcReadTimeout))
-	stop := context.AfterFunc(ctx, func() { conn.SetDeadline(time.Now().Add(rpcEndTimeout)) })
+	stop := context.AfterFunc(ctx, func() { conn.SetDeadline(time.Now().Add(rpcShutdownTimeout)) })
 	defer stop()
-	class, timeout, err := peekCall(conn.in, conn.member)
+	class, timeout, err := peekCall(conn.reader, conn.peerInstance)
 	if err != nil {
-		_ = conn.SetReadDeadline(time.Unix(1, 0)) // no body is read without a slot, so the request is refused below
+		_ = conn.SetReadDeadline(time.Unix(1, 0)) // make the read below fail: the call has no concurrency slot
 	} else {
-		release := slots.take(ctx, class, timeout)
+		release := slots.acquire(ctx, class, timeout)
 		if release == nil {
 			return false // the caller has given up, or the server ends
 		}
 		defer release()
 		_ = conn.SetReadDeadline(time.Now().Add(rpcReadTimeout))
 		if ctx.Err() != nil {
-			_ = conn.SetReadDeadline(time.Now().Add(rpcEndTimeout))
+			_ = conn.SetReadDeadline(time.Now().Add(rpcShutdownTimeout))
 		}
 	}
-	req, err := readRPCRequest(conn.in)
+	req, err := readRPCRequest(conn.reader)
 	var answer []byte
 	if more = err == nil; more {
 		answer, err = runHandler(ctx, conn.Conn, handler, req)
 	}
 	limit := rpcSendTimeout
 	if ctx.Err() != nil {
-		limit = rpcEndTimeout
+		limit = rpcShutdownTimeout
 	}
 	_ = conn.SetWriteDeadline(time.Now().Add(limit))
 	_, _ = conn.Write(encodeRPCAnswer(answer, err))

@@ -29,8 +29,8 @@ type rpcRequest struct {
 }
 
 func (r rpcRequest) encode() ([]byte, error) {
-	if r.method == "" || len(r.method) > fieldMax {
-		return nil, fmt.Errorf("method name of %d bytes: use 1 to %d", len(r.method), fieldMax)
+	if r.method == "" || len(r.method) > fieldBytesMax {
+		return nil, fmt.Errorf("method name of %d bytes: use 1 to %d", len(r.method), fieldBytesMax)
 	}
 	if len(r.body) > RPCBodyMax {
 		return nil, &RPCError{RPCCodeTooLarge, fmt.Sprintf("request of %d bytes: at most %d are allowed", len(r.body), RPCBodyMax)}
@@ -108,7 +108,7 @@ func encodeRPCAnswer(body []byte, err error) []byte {
 	if !ok {
 		re = &RPCError{RPCCodeFailed, err.Error()}
 	}
-	code := oneLine(re.Code)
+	code := sanitizeLine(re.Code)
 	detail := strings.ToValidUTF8(re.Detail[:min(len(re.Detail), rpcDetailMax)], "")
 	b := append([]byte{rpcError}, byte(len(code)))
 	b = append(b, code...)
@@ -126,7 +126,7 @@ func readRPCAnswer(r io.Reader) ([]byte, error) {
 	case rpcOK:
 		body, err := readRPCBody(r)
 		if re, ok := errors.AsType[*RPCError](err); ok {
-			return nil, errors.New(re.Detail) // not returned by the handler
+			return nil, errors.New(re.Detail) // hide the *RPCError type, which would suggest that the handler failed
 		}
 		return body, err
 	case rpcError:

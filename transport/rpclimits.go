@@ -10,17 +10,17 @@ import (
 	"time"
 )
 
-// Limits of a server of RPCs. A stranger is a peer without this node's cluster id, such as a node that is joining.
-// docs/reference/limits.md repeats the values.
+// Limits of a server of RPCs. A non-member is a peer without this node's cluster id, such as a node that is
+// joining. docs/reference/limits.md repeats the values.
 const (
-	memberStreamsMax   = 16384 // a node keeps fewer than eight streams to another
-	strangerStreamsMax = 1024
-	rpcHandlersMax     = 256      // concurrent calls of one class; further ones wait
-	rpcLargeBody       = 32 << 10 // bytes
+	memberStreamsMax    = 16384 // open streams from all members; each keeps fewer than eight
+	nonMemberStreamsMax = 1024
+	rpcHandlersMax      = 256      // concurrent calls per callClass; further calls wait
+	rpcLargeBody        = 32 << 10 // a request body of this many bytes or more is large; see callClass
 )
 
-// memberOf returns the instance at the other end of a stream, or "" if the peer lacks this cluster's id.
-func memberOf(conn net.Conn) string {
+// memberInstanceOf returns the instance at the other end of a stream, or "" if the peer lacks this cluster's id.
+func memberInstanceOf(conn net.Conn) string {
 	peer, _ := PeerOf(conn)
 	if peer.ClusterID == "" {
 		return ""
@@ -31,39 +31,39 @@ func memberOf(conn net.Conn) string {
 	return peer.Instance
 }
 
-// openStreams limits the number of open streams. At the limit it closes the oldest stream, so that idle
+// streamLimiter limits the number of open streams. At the limit it closes the oldest stream, so that idle
 // streams cannot keep new ones out.
-type openStreams struct {
+type streamLimiter struct {
 	max int
 
-	mu   sync.Mutex
-	ends list.List // for each stream, the func() that closes it; oldest first
+	mu         sync.Mutex
+	closeFuncs list.List // for each stream, the func() that closes it; oldest first
 }
 
 // add registers a stream, with a function that closes it. The caller must call remove when the stream is
 // closed.
-func (s *openStreams) add(end func()) (remove func()) {
+func (s *streamLimiter) add(end func()) (remove func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.ends.Len() >= s.max {
-		endOldest, _ := s.ends.Remove(s.ends.Front()).(func())
+	if s.closeFuncs.Len() >= s.max {
+		endOldest, _ := s.closeFuncs.Remove(s.closeFuncs.Front()).(func())
 		endOldest()
 	}
-	element := s.ends.PushBack(end)
+	element := s.closeFuncs.PushBack(end)
 	return func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.ends.Remove(element)
+		s.closeFuncs.Remove(element)
 	}
 }
 
-// callClass identifies the calls that compete for the same slots. Each member has its own slots for each method, so
-// neither the size of the cluster nor calls that wait long can delay the renewal of a lease. Strangers count as one
-// member. Large requests share their slots across members and methods, which bounds their memory.
+// callClass groups the calls that share one concurrency limit. Each member has its own class for each
+// method, so other nodes and slow methods cannot delay a lease renewal. All non-members count as one peer.
+// Large requests are not separated by member or method, which bounds the memory that they use.
 type callClass struct {
-	stranger bool
-	member   string
-	method   string
+	isNonMember  bool
+	peerInstance string
+	method       string
 }
 
 // peekCall returns the class and the timeout of the next request, without consuming it.
@@ -78,9 +78,9 @@ func peekCall(r *bufio.Reader, member string) (class callClass, timeout time.Dur
 	if err != nil {
 		return class, 0, err
 	}
-	class.stranger = member == ""
+	class.isNonMember = member == ""
 	if binary.BigEndian.Uint32(head[sizeAt:]) < rpcLargeBody {
-		class.member = member
+		class.peerInstance = member
 		class.method = string(head[methodAt:sizeAt])
 	}
 	return class, min(time.Duration(binary.BigEndian.Uint32(head))*time.Millisecond, RPCTimeoutMax), nil
@@ -93,12 +93,12 @@ type callSlots struct {
 }
 
 type classSlots struct {
-	taken chan struct{}
-	calls int // running or waiting
+	semaphore chan struct{}
+	callCount int // running or waiting
 }
 
-// take waits for a slot. It returns nil if ctx ends or the timeout passes first.
-func (s *callSlots) take(ctx context.Context, class callClass, timeout time.Duration) (release func()) {
+// acquire waits for a slot. It returns nil if ctx ends or the timeout passes first.
+func (s *callSlots) acquire(ctx context.Context, class callClass, timeout time.Duration) (release func()) {
 	taken := s.addCalls(class, 1)
 	release = func() {
 		<-taken
@@ -125,12 +125,12 @@ func (s *callSlots) addCalls(class callClass, delta int) chan struct{} {
 	defer s.mu.Unlock()
 	c := s.classes[class]
 	if c == nil {
-		c = &classSlots{taken: make(chan struct{}, rpcHandlersMax)}
+		c = &classSlots{semaphore: make(chan struct{}, rpcHandlersMax)}
 		s.classes[class] = c
 	}
-	c.calls += delta
-	if c.calls == 0 {
+	c.callCount += delta
+	if c.callCount == 0 {
 		delete(s.classes, class)
 	}
-	return c.taken
+	return c.semaphore
 }

@@ -39,7 +39,7 @@ func (m *Mux) Run(ctx context.Context) error {
 		<-closed // wait for the first shutdown: a second Close would return before the port is released
 	}
 	m.shutdown()
-	m.running.Wait()
+	m.handshakeGroup.Wait()
 	return err
 }
 
@@ -59,7 +59,7 @@ func (m *Mux) acceptLoop(ctx context.Context, tcp net.Listener) error {
 			m.startHandshake(raw)
 			continue
 		}
-		if ctx.Err() != nil || m.done.Err() != nil {
+		if ctx.Err() != nil || m.lifetimeCtx.Err() != nil {
 			return nil
 		}
 		if errors.Is(err, net.ErrClosed) {
@@ -76,7 +76,7 @@ func (m *Mux) acceptLoop(ctx context.Context, tcp net.Listener) error {
 
 // shutdown closes everything. It may be called more than once.
 func (m *Mux) shutdown() {
-	m.end()
+	m.cancelLifetime()
 	m.mu.Lock()
 	tcp, udp := m.tcp, m.udp
 	listeners := make([]*listener, 0, len(m.listeners))
@@ -97,33 +97,34 @@ func (m *Mux) shutdown() {
 // CloseStreams closes all open streams of one kind. It must be called before that
 // protocol is restarted.
 func (m *Mux) CloseStreams(kind Kind) {
-	m.closeStreams(func(s stream) bool { return s.kind == kind })
+	m.closeStreams(func(s streamInfo) bool { return s.kind == kind })
 }
 
-// Supersede closes the streams that were dialed to other processes of the peer's instance, and cancels the
-// dials to that instance at other addresses than the given one.
+// Supersede drops outdated connections to a peer that has restarted or moved. It closes the streams that
+// were dialed to the peer's former processes, and cancels pending dials to any address of the peer but the
+// given one.
 //
 // Suppose that node B's machine vanishes, and B restarts elsewhere with the same data directory. Nothing
 // resets node A's connections to the old machine, so A's calls on them would otherwise wait for their
 // timeouts.
 func (m *Mux) Supersede(peer Identity, at string) {
 	m.mu.Lock()
-	for d := range m.dials {
-		if d.to.Instance == peer.Instance && d.to.Address != at {
+	for d := range m.pendingDials {
+		if d.target.Instance == peer.Instance && d.target.Address != at {
 			d.cancel()
 		}
 	}
 	m.mu.Unlock()
-	m.closeStreams(func(s stream) bool { return s.instance == peer.Instance && s.process != peer.Process })
+	m.closeStreams(func(s streamInfo) bool { return s.instance == peer.Instance && s.process != peer.Process })
 }
 
-// stream describes an open stream.
-type stream struct {
+// streamInfo describes an open stream.
+type streamInfo struct {
 	kind              Kind   // 0 during the handshake of an accepted stream
-	instance, process string // of the peer; only after the handshake of a stream to a Target
+	instance, process string // the peer's ids; set after the handshake, if this node dialed a specific instance
 }
 
-func (m *Mux) closeStreams(matches func(stream) bool) {
+func (m *Mux) closeStreams(matches func(streamInfo) bool) {
 	m.mu.Lock()
 	var conns []net.Conn
 	for c, s := range m.streams {
@@ -138,13 +139,13 @@ func (m *Mux) closeStreams(matches func(stream) bool) {
 	}
 }
 
-// track records an open stream. If the Mux is shut down, it closes the stream and returns
+// trackStream records an open stream. If the Mux is shut down, it closes the stream and returns
 // false.
-func (m *Mux) track(raw net.Conn, s stream) bool {
+func (m *Mux) trackStream(raw net.Conn, s streamInfo) bool {
 	m.mu.Lock()
-	// Check under the lock, because shutdown cancels m.done before it closes recorded
-	// streams.
-	ended := m.done.Err() != nil
+	// shutdown cancels the context first, and then closes the recorded streams. Checking under the lock
+	// ensures that either shutdown or this function closes the stream.
+	ended := m.lifetimeCtx.Err() != nil
 	if !ended {
 		m.streams[raw] = s
 	}
@@ -155,7 +156,7 @@ func (m *Mux) track(raw net.Conn, s stream) bool {
 	return !ended
 }
 
-func (m *Mux) untrack(raw net.Conn) {
+func (m *Mux) untrackStream(raw net.Conn) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	delete(m.streams, raw)

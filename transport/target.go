@@ -19,17 +19,17 @@ type Target struct {
 	Instance string
 	Address  string
 
-	anyone bool
+	anyInstance bool
 }
 
 // Anyone returns the target for whichever node answers at addr. It is only for finding a
 // cluster and its members.
-func Anyone(addr string) Target { return Target{Address: addr, anyone: true} }
+func Anyone(addr string) Target { return Target{Address: addr, anyInstance: true} }
 
-// check returns an error if the target cannot be dialed.
-func (t Target) check() error {
+// checkDialable returns an error if the target cannot be dialed.
+func (t Target) checkDialable() error {
 	switch {
-	case t.Instance == "" && !t.anyone:
+	case t.Instance == "" && !t.anyInstance:
 		return fmt.Errorf("%w: it is not known which instance should answer", ErrWrongInstance)
 	case t.Address == "":
 		return fmt.Errorf("the address of instance %s is not known", t.Instance)
@@ -37,10 +37,10 @@ func (t Target) check() error {
 	return nil
 }
 
-// checkReply returns an error unless the target has accepted the stream. The dialer cannot
-// leave this to the acceptor: older releases ignore whom a stream is meant for.
-func (t Target) checkReply(rep reply) error {
-	wrong := !t.anyone && rep.from.Instance != t.Instance
+// checkReply returns an error unless the intended instance has accepted the stream. The dialer must check
+// the instance itself, because older releases accept streams that are meant for another instance.
+func (t Target) checkReply(rep helloReply) error {
+	wrong := !t.anyInstance && rep.from.Instance != t.Instance
 	switch {
 	case rep.refused != nil && (!wrong || rep.from.Instance == ""):
 		return rep.refused
@@ -56,10 +56,13 @@ func (t Target) checkReply(rep reply) error {
 // refuses Raft and pull streams that name no instance.
 func (m *Mux) checkTarget(own Identity, h hello) *Refused {
 	switch {
-	case h.to != "" && h.to != own.Instance:
-		return refuse(CodeWrongInstance, "this is node %q with instance %s, not instance %s", own.Node, own.Instance, h.to)
-	case h.to == "" && (h.kind == KindRaft || h.kind == KindPull) && m.cfg.Contested():
-		return refuse(CodeWrongInstance, "node %q has the former address of another node, and cannot tell whom node %q means: upgrade that one", own.Node, h.from.Node)
+	case h.toInstance != "" && h.toInstance != own.Instance:
+		return newRefusal(CodeWrongInstance, "this is node %q with instance %s, not instance %s",
+			own.Node, own.Instance, h.toInstance)
+	case h.toInstance == "" && (h.kind == KindRaft || h.kind == KindPull) && m.cfg.Contested():
+		return newRefusal(CodeWrongInstance,
+			"node %q has the former address of another node, and cannot tell whom node %q means: upgrade that one",
+			own.Node, h.from.Node)
 	}
 	return nil
 }

@@ -31,6 +31,7 @@ type outage struct {
 	last, other placement.Time    // of that failure, and of the last one of another chain
 	slowest     time.Duration     // the longest time that a start took to fail
 	since       placement.Time    // from when several chains have failed
+	firstSeen   placement.Time    // like since, but also set if this leader has inherited the outage
 
 	moves    map[placement.ChainID]*trialMove
 	open     int                     // moves whose chain has yet to run for proofOfFew
@@ -54,6 +55,9 @@ func (o *outage) note(id placement.ChainID, now placement.Time) {
 	if !o.suspected(now) {
 		o.since = now
 	}
+	if !o.suspected(now) || o.firstSeen == placement.Never {
+		o.firstSeen = now
+	}
 	if id != o.chain {
 		o.other = o.last
 	}
@@ -63,6 +67,13 @@ func (o *outage) note(id placement.ChainID, now placement.Time) {
 
 func (o *outage) suspected(now placement.Time) bool {
 	return o.other != placement.Never && now.Sub(o.other) < outageGap
+}
+
+// isChronic reports whether the failures have gone on for so long that they are taken for those of broken chains. That
+// does not hold while a moved chain fails too.
+func (o *outage) isChronic(now placement.Time) bool {
+	isOld := o.firstSeen != placement.Never && now.Sub(o.firstSeen) >= placement.CrashMemory
+	return isOld && now.Sub(o.failed) >= outageGap
 }
 
 // inherit lets a new leader suspect an outage if a chain has just failed on several workers. Balance would
@@ -176,7 +187,7 @@ func (p *Pool) runsFor(o *placement.Owner, now placement.Time) time.Duration {
 // MayStop returns how many working chains balance may stop now, given that they might not start again.
 func (p *Pool) MayStop(now placement.Time) int {
 	switch out := &p.outage; {
-	case !out.suspected(now):
+	case !out.suspected(now), out.isChronic(now):
 		return math.MaxInt
 	case now.Sub(out.since) < outageBrief && p.roster.lastJoin < out.since:
 		return 0

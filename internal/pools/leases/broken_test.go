@@ -133,6 +133,21 @@ func TestW16ScaleOutBesideBrokenChains(t *testing.T) {
 	})
 }
 
+// W16: chains that have been broken for a quarter of an hour do not delay a scale-out at all.
+func TestW16ScaleOutBesideLongBrokenChains(t *testing.T) {
+	r := &brokenRig{broken: 2}
+	r.begin(t)
+	r.failOver()
+	for end := r.Clock.Add(placement.CrashMemory + time.Minute); r.Clock < end; {
+		r.live(1)
+	}
+	added := r.start("p", 3)
+	r.live(20)
+	if n := r.lastingOn(added...); n < 8 {
+		t.Errorf("the new workers have %d of 24 lasting chains", n)
+	}
+}
+
 // W16: broken and starting chains keep no chain on a worker with the score 0.
 func TestW16LowScoreBesideBrokenChains(t *testing.T) {
 	besideBroken(t, func(r *brokenRig) {

@@ -81,7 +81,8 @@ func TestHandshakeRoundTrip(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := helloReply{
-		refused: &Refused{Code: "code", Detail: "two lines  " + strings.Repeat("é", 122)}, from: alice}
+		refused: &Refused{Code: "code", Detail: "two lines  " + strings.Repeat("é", 122)}, from: alice,
+	}
 	if diff := cmp.Diff(want, got, cmp.AllowUnexported(helloReply{})); diff != "" {
 		t.Error(diff)
 	}

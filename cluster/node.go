@@ -189,7 +189,7 @@ func (n *Node) Restore(ctx context.Context, saved io.Reader, how RestoreOptions)
 	return n.consensus.Restore(ctx, saved, how)
 }
 
-// Transfer transfers leadership to the given voter. If the node id is "", raft chooses the voter. The last
+// Transfer transfers leadership to the given voter. If the node id is "", it chooses an up-to-date voter. The last
 // argument names the requester in log messages.
 func (n *Node) Transfer(ctx context.Context, to placement.NodeID, by string) error {
 	return n.consensus.Transfer(ctx, to, by)

@@ -77,8 +77,8 @@ func (w *workerRelay) lastBacklog() sessions.Backlog {
 	return sessions.Backlog{}
 }
 
-// WorkerLateness returns how late the workers' lease renewals are, if the leader is refusing new workers
-// because of that delay. Only the leader knows this; other nodes return 0.
+// WorkerLateness returns how late the workers' lease renewals are, if the servers are at their limit or have
+// recently been, and otherwise 0. Only the leader knows this; other nodes return 0.
 func (n *Node) WorkerLateness() time.Duration { return n.leader.Workers().Late }
 
 // WhyPoolChain returns why a chain of a pool is vacant, or stays with its owner. Only the leader knows

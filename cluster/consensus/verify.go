@@ -205,7 +205,7 @@ func (v *leadershipVerifier) askMajority(ctx context.Context, asking *sync.WaitG
 	return nil
 }
 
-// askVoterTerm returns a voter's current term. Only one call to each voter runs at a time, so ask first waits
+// askVoterTerm returns a voter's current term. Only one call to each voter runs at a time, so it first waits
 // for the previous call. It stops waiting when the given channel is closed.
 func (v *leadershipVerifier) askVoterTerm(
 	ctx context.Context, over <-chan struct{}, voter raft.Server,

@@ -28,7 +28,7 @@ func (p *pass) examineEnding(c *placement.Chain) {
 	}
 }
 
-// handOverChainsOf asks the chain's owner to hand the chain over, because the owner's copy must be dropped. It
+// handOver asks the chain's owner to hand the chain over, because the owner's copy must be dropped. It
 // returns true if a hand-over is requested or already under way, and false if no other node can own the chain.
 func (p *pass) handOver(c *placement.Chain, owner placement.NodeID, cause placement.Cause) (asked bool) {
 	if p.view.Owner(c.ID).Yielding != "" {

@@ -52,7 +52,7 @@ type moveRequest struct {
 	reason       placement.Reason
 }
 
-// countOpenMove opens the requested move if the checks common to all moves pass. The rebalancer uses [ruling.evict]
+// openMove opens the requested move if the checks common to all moves pass. The rebalancer uses [ruling.evict]
 // instead, because its moves also depend on scores.
 func (p *pass) openMove(c *placement.Chain, o moveRequest) {
 	verdict := p.view.Budget(o.cause, o.victim.Node, "")

@@ -81,7 +81,7 @@ type ownerBalancer struct {
 	meanLoad           float64 // mean weight per capacity
 	lag                lagFunc // nil = no replica lags
 
-	helpsCache map[placement.NodeID]bool // the results of helps
+	helpsCache map[placement.NodeID]bool // the results of handOverHelps
 }
 
 // ownerLoadBand is the tolerated difference in load between nodes, as a fraction of the mean load. Copies have the

@@ -13,8 +13,8 @@ const (
 	roomEvictionsMax  = 1000 // copies that may be moved away to fit one copy
 	roomCandidatesMax = 4096 // copies on a node to choose from
 	roomEffortMax     = 2500
-	nodeSearchEffort  = 5  // the work charged for one search for nodes
-	copyListEffort    = 50 // the work charged for listing a node's copies
+	nodeSearchEffort  = 5  // the effort charged for one search for nodes
+	copyListEffort    = 50 // the effort charged for listing a node's copies
 )
 
 // roomMove is a move that frees room for another chain's copy.

@@ -41,7 +41,8 @@ type Traits struct {
 type refuseFunc = func(chain *placement.Chain, node *placement.Node) (reason string)
 
 // Scores are the scores of one pass. A score is in [0,1], and is rounded to millionths; finite scores outside are
-// clamped. NaN and ±Inf mean that the node has no score. The cluster reports both cases as faults of the scorer.
+// clamped. NaN and ±Inf mean that the node has no score. The cluster reports any score outside [0,1], finite or
+// not, as a fault of the scorer.
 type Scores interface {
 	// Score returns how good node is, or would be, for chain. ok is false if the node has
 	// no score; the rebalancer never moves a copy off such a node.

@@ -18,7 +18,7 @@ type affinities struct {
 	tooManyFollowers bool // the followers cannot all move, so the copy should stay
 
 	antiAffinities     []scheduler.Peers  // the anti-affinities of the chain and its followers
-	antiAffinityChains []*placement.Chain // antiAffinityChains[i] is the chain to which apart[i] belongs
+	antiAffinityChains []*placement.Chain // the chain to which each entry of antiAffinities belongs
 	toleratedConflicts int32              // number of anti-affinity conflicts that are no reason to move
 }
 

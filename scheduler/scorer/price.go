@@ -259,7 +259,7 @@ type demand struct {
 type resourceDemand struct {
 	resourceIndex int
 	amount        float64
-	priceShare    float64 // the resource's share of the price; a demand's weights sum to 1
+	priceShare    float64 // the resource's share of the price; a demand's shares sum to 1
 }
 
 // compute computes the demand for the amounts. An existing copy is scaled up to at least copySizeMin.

@@ -38,7 +38,8 @@ func (s *scoredCopy) asRefill(i int) relief.Refill {
 		To: n.Node, ToScore: toScore(to),
 		Floor: s.currentChain.floor, Gap: s.currentChain.gap,
 	}
-	if s.currentChain.preferences.missedShare(i) >= s.ownRating.missedPreferences { // a preferred node counts as empty
+	// A node that the chain prefers to its present one counts as empty, so its Fill stays 0.
+	if s.currentChain.preferences.missedShare(i) >= s.ownRating.missedPreferences {
 		r.Fill = 1
 		for _, x := range s.demand.byResource {
 			r.Fill = min(r.Fill, 1+deviationBand*s.resources[x.resourceIndex].deviation(&n.gauges[x.resourceIndex]))

@@ -44,7 +44,8 @@ func TestS38LastResort(t *testing.T) {
 	}
 }
 
-// S38: to even out load, the built-in scorer fills the empty node b only with chains of which it keeps no unsaved copy.
+// S38: to even out load, the built-in scorer fills the empty node b with chains of which it keeps no unsaved copy.
+// If there are none, it still fills the node.
 func TestS38LoadSparesLastResort(t *testing.T) {
 	for _, kept := range []int{6, 10} {
 		s := scene.New()
@@ -60,11 +61,11 @@ func TestS38LoadSparesLastResort(t *testing.T) {
 			x.LastResort = x.Foreign
 		}
 		plan := scheduler.Decide(scheduler.Input{View: v, Now: v.Now, Config: v.Config, Scorer: scorer.New()})
-		if kept < 10 && len(plan.Decisions) == 0 {
+		if len(plan.Decisions) == 0 {
 			t.Errorf("%d copies are kept: nothing moves", kept)
 		}
 		for _, d := range plan.Decisions {
-			if len(v.Chain(d.Chain).LastResort) > 0 {
+			if kept < 10 && len(v.Chain(d.Chain).LastResort) > 0 {
 				t.Errorf("%d copies are kept: a move replaces that of %s", kept, d.Chain)
 			}
 		}

@@ -220,8 +220,8 @@ func (l *Leases) expiryTime(
 	n := view.Node(lease.Node)
 	if n != nil && n.Incarnation == process && n.State != placement.NodeAlive && n.State != placement.NodeLeft && l.cfg.Unreachable(n) {
 		// A raft recovery may have lost entries in which the node came back, so the node may have renewed after
-		// n.Unreachable. A recovery also clears Inventoried, so trust that time only if the flag is set.
-		if n.Inventoried {
+		// n.Unreachable. After a recovery, that time is trusted only once the node has sent an inventory.
+		if n.Inventoried || view.Surveyed(n.ID) {
 			from = min(from, n.Unreachable)
 		}
 	}

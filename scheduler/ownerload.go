@@ -301,7 +301,8 @@ func (l *ownerBalancer) underloadedByMoves() map[NodeID]bool {
 		}
 		seen := 0
 		l.view.ChainsOn(node, func(c *placement.Chain, _ *placement.Holder) bool {
-			if c.Spec.Owned && c.LastRebalance != placement.Never && l.rulePass.Now < c.LastRebalance.Add(window) {
+			movedForBalance := len(c.ReturnBans) > 0 // a drain or a restore also sets LastRebalance
+			if c.Spec.Owned && movedForBalance && l.rulePass.Now < c.LastRebalance.Add(window) {
 				starved[node] = true
 			}
 			seen++

@@ -377,6 +377,7 @@ func TestNodeStarvedByMoves(t *testing.T) {
 		view.Chains.Ascend("", func(id placement.ChainID, c *placement.Chain) bool {
 			chains[id] = c.Clone()
 			chains[id].LastRebalance = f.Clock.Add(-ago)
+			view.BanReturn(chains[id], "n4", "n2")
 			return true
 		})
 		view.Chains = placement.TableOf(chains)

@@ -70,8 +70,23 @@ func (p *pass) updateShareDeltas(c *placement.Chain, from, to placement.NodeID) 
 // placed by long-term averages, the wait is longer, so a move for a higher-priority goal than even load goes ahead.
 func (r *ruling) mayPrecedeHandOvers() bool {
 	p := r.p
+	if r.isAboutToOwn() {
+		return false
+	}
 	return !p.handOversHelp(r.from) ||
 		(p.usesAverages() && p.goals != nil && p.goals.Outranked(r.chain.ID, r.from, r.from))
+}
+
+// isAboutToOwn reports whether the victim's node is taking the chain over to even out measured loads.
+//
+// The owner's load counts on that node as soon as the hand-over begins. If the copy left because of that load, the
+// hand-over would fail, the load would return to the old owner, and the copy would come back, without end.
+func (r *ruling) isAboutToOwn() bool {
+	if _, measured := r.p.view.Measured(r.chain.ID); !measured {
+		return false
+	}
+	o := r.p.view.Owner(r.chain.ID)
+	return !o.Vacant() && o.Yielding == placement.YieldBalance && o.To == r.from
 }
 
 // helpsAfterHandOvers reports whether the move would still even out the load after owners have changed. Moves for
@@ -91,6 +106,9 @@ func (r *ruling) helpsAfterHandOvers() bool {
 func (r *ruling) temporaryLoadText() checkText {
 	if r.p.pool != nil {
 		return checkText{text: startingText}
+	}
+	if r.isAboutToOwn() {
+		return checkText{text: fmt.Sprintf("node %s is taking the chain over", r.from), remedy: "the hand-over is done"}
 	}
 	if r.to == "" {
 		text := fmt.Sprintf("node %s first hands over chains that it owns, which lowers its load without a copy", r.from)

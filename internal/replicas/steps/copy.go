@@ -374,6 +374,9 @@ func (c *Copy) stand(now time.Duration) *placement.Standing {
 		s.Error = fmt.Sprintf("a step with role %s has not ended for %v or more", c.running.Role, hangAfter)
 	case c.err != nil && !c.last.cancelled:
 		s.Error = placement.CleanWhy(c.err.Error())
+	case c.running != nil && c.running.Role == holder.RoleDropped && c.stated.Role == holder.RoleReplica:
+		// Its seal has failed. If it entered the members again, it could confirm writes that the drop then erases.
+		s.Error = "it is being dropped, and may still follow the primary"
 	case c.stated.Role == "" || c.stated.Role == holder.RoleStopped:
 		return nil
 	case c.wasKilled():

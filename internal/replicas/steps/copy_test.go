@@ -1,6 +1,7 @@
 package steps_test
 
 import (
+	"errors"
 	"testing"
 	"time"
 
@@ -158,4 +159,21 @@ func TestR1ReplicaIsSealedBeforeItsDrop(t *testing.T) {
 	r.holders[0].Phase = placement.Dropping
 	r.repl.Members = r.repl.Members[1:]
 	r.expect(time.Second, "sealed 10 outside", "dropped 10 outside")
+}
+
+// R1: a replica whose seal has failed may still follow. While it is dropped, it must not look fit to enter again.
+func TestR1UnsealedDropIsUnfit(t *testing.T) {
+	r := newRig(t, db)
+	r.grant("b", 20)
+	r.expect(time.Second, "sealed 10", "replica 20 of b:1")
+	r.fails = func(holder.Step) error { return errors.New("no answer") }
+	r.run(time.Second)
+	r.hangs = always
+	r.run(time.Second)
+	r.holders[0].Phase = placement.Dropping
+	r.repl.Members = r.repl.Members[1:]
+	r.run(time.Second)
+	if r.standing == nil || r.standing.Error == "" {
+		t.Errorf("during the drop, the standing is %+v", r.standing)
+	}
 }

@@ -164,13 +164,18 @@ const (
 	Exact         // chain, Chain ID
 )
 
-// MatchOf returns how surely a column or label of that name has the ids of chains.
-func MatchOf(name string) Match {
+// NounOf returns what a column is about, such as customer for "Customer IDs".
+func NounOf(name string) string {
 	noun := squeeze(name)
 	for _, suffix := range []string{"s", "id", "name", "s"} {
 		noun = strings.TrimSuffix(noun, suffix)
 	}
-	switch {
+	return noun
+}
+
+// MatchOf returns how surely a column or label of that name has the ids of chains.
+func MatchOf(name string) Match {
+	switch noun := NounOf(name); {
 	case noun == "chain":
 		return Exact
 	case isCommon(noun):

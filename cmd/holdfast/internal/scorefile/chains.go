@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/holdfast-cluster/holdfast/cmd/holdfast/internal/chainlist"
+	"github.com/holdfast-cluster/holdfast/internal/scoretable"
+	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 // Cluster knows which chains exist. [Read] asks it only if the names of the columns leave a doubt.
@@ -36,6 +38,8 @@ func (r *reader) findChains(cluster Cluster) error {
 		rivals = sure
 	}
 	named := slices.DeleteFunc(slices.Clone(uncertain), (*column).numbersRows)
+	distinctive := slices.DeleteFunc(slices.Clone(uncertain), (*column).isComment)
+	planned := slices.DeleteFunc(slices.Clone(uncertain), (*column).mayDescribeNodes)
 	always := func([]cell) (bool, error) { return true, nil }
 	for _, rule := range []struct {
 		columns []*column
@@ -46,11 +50,12 @@ func (r *reader) findChains(cluster Cluster) error {
 		{rivals, byTexts(cluster.HasChain), ""},
 		{sure, always, ""},
 		{named, byTexts(cluster.HasChain), "it names one; if the rows are for all chains, remove it"},
-		{uncertain, r.tellApart, "it tells rows apart; if the rows are for all chains, remove it"},
+		{distinctive, r.tellApart, "it tells rows apart; if the rows are for all chains, remove it"},
 		{
 			uncertain, byTexts(cluster.WasScored),
 			`it repeats the last table; if the rows are for all chains, remove it, or use "holdfast scores clear" once`,
 		},
+		{planned, always, "of its name; if the rows are for all chains, remove it"},
 	} {
 		for _, c := range rule.columns {
 			c.cells = slices.DeleteFunc(c.cells, c.isOverruled)
@@ -110,6 +115,23 @@ func (c *column) numbersRows() bool {
 		}
 	}
 	return true
+}
+
+// isComment reports whether c has a name such as name, and only free text, such as "cpu load".
+func (c *column) isComment() bool { return c.match == chainlist.Vague && !c.hasValidChain() }
+
+// mayDescribeNodes reports whether c could be something else than a list of chains that do not exist yet. A machine
+// has a project or an account, and Prometheus may put any label on all series. But nobody writes a column such as
+// database beside a score that is meant for all databases.
+func (c *column) mayDescribeNodes() bool {
+	isWork := slices.Contains([]string{"bucket", "consumer", "customer", "database", "db"}, chainlist.NounOf(c.name))
+	return !isWork || c.kind == "label" || !c.hasValidChain()
+}
+
+func (c *column) hasValidChain() bool {
+	return slices.ContainsFunc(c.cells, func(x cell) bool {
+		return x.text != "" && scoretable.CheckRow(placement.ScoreRow{Chain: x.text, Node: "any"}) == nil
+	})
 }
 
 // byTexts turns a method of [Cluster] into a test of cells.

@@ -171,7 +171,7 @@ func TestEvidence(t *testing.T) {
 		{"*", "new", "n2", "* n1 0, new n2 0"},
 		{"gone", "new", "n2", "gone n1 0, new n2 0"},
 	} {
-		for _, name := range []string{"id", "name", "project_id", "customer"} {
+		for _, name := range []string{"id", "name", "project_id", "account"} {
 			for _, form := range []string{
 				"node,score,NAME\nn1,0,%s\n%s,0,%s\n",
 				`[{"node":"n1","score":0,"NAME":%q},{"node":%q,"score":0,"NAME":%q}]`,
@@ -183,6 +183,36 @@ func TestEvidence(t *testing.T) {
 					t.Errorf("%q gives %s, and warns %q", text, rows, warning)
 				}
 			}
+		}
+	}
+}
+
+// A low score for a database that does not exist yet empties no node. The same word as a label may be on all series.
+func TestPlannedChains(t *testing.T) {
+	for text, want := range map[string]string{
+		"database,node,score\nnew,n1,0\nnew,n2,1":      "new n1 0, new n2 1",
+		`{"Customer ID":"acme","node":"n1","score":0}`: "acme n1 0",
+		"customer,name,node,score\nacme,shop-1,n1,0":   "shop-1 n1 0",
+		"database,node,score\nPostgreSQL 16,n1,0":      "* n1 0",
+		"db,node,score\nn1,n1,0":                       "* n1 0",
+		vector(`"node":"n1","customer":"acme"`, "0"):   "* n1 0",
+	} {
+		rows, warning, _ := strings.Cut(read(text, ""), ", warning: ")
+		if rows != want || warning == "" {
+			t.Errorf("%q gives %s, and warns %q; want %s", text, rows, warning, want)
+		}
+	}
+}
+
+// Comments on repeated rows are left out. Misspelt chains stay, so that the cluster refuses them.
+func TestFreeText(t *testing.T) {
+	for text, want := range map[string]string{
+		"name,node,score\ncpu load,n1,1\nfree mem,n1,1":     "* n1 1",
+		"name,node,score\nnew,n1,0\nno id!,n1,0":            "new n1 0, no id! n1 0",
+		"customer,node,score\nAcme Inc,n1,0\nBest Ltd,n1,0": "Acme Inc n1 0, Best Ltd n1 0",
+	} {
+		if rows, _, _ := strings.Cut(read(text, ""), ", warning: "); rows != want {
+			t.Errorf("%q gives %s, want %s", text, rows, want)
 		}
 	}
 }

@@ -12,6 +12,9 @@ import (
 const (
 	outageGap   = 90 * time.Second // without a failure, an outage ends; longer than a backoff
 	outageBrief = 20 * time.Second // an outage that ends so soon costs no trial move
+
+	// slowestStart is a little above TCP's own connect timeout on Linux. A chain that fails later has crashed.
+	slowestStart = 140 * time.Second
 )
 
 // A start that waits for a database seems to run until its connect timeout, however soon the broken chains fail. So
@@ -91,14 +94,15 @@ func (p *Pool) patience(now placement.Time) time.Duration {
 	if !p.outage.suspected(now) {
 		return usual
 	}
-	return max(usual, p.outage.slowest*3/2)
+	margin := min(p.outage.slowest/2, 20*time.Second)
+	return max(usual, p.outage.slowest+margin)
 }
 
 // noteFailedStart records what a chain that w has given up says about an outage.
 func (p *Pool) noteFailedStart(v *placement.View, w *worker, o *placement.Owner, now placement.Time) {
 	first := p.backoff(o, w.id, o.Since) == placement.Never // before later attempts, the worker may pause
 	took := now.Sub(o.Since)
-	if len(o.Backoffs) > 0 && took < outageGap && (first || p.outage.slowest == 0) {
+	if len(o.Backoffs) > 0 && took < slowestStart && (first || p.outage.slowest == 0) {
 		p.outage.slowest = max(p.outage.slowest, took)
 	}
 	m := p.outage.moves[o.Chain]

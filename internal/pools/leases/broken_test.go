@@ -218,3 +218,25 @@ func TestW16OutageWithConnectTimeout(t *testing.T) {
 		}
 	}
 }
+
+// W16: if starts have been failing only after two minutes, as with TCP's own timeout, the trial move lasts as long.
+func TestW16SlowFailures(t *testing.T) {
+	sweep.Long(t)
+	for _, isOutage := range []bool{true, false} {
+		r := &brokenRig{broken: 1, failsAfter: 130 * time.Second}
+		r.begin(t)
+		for _, prefix := range []string{"second", "third", "fourth", "fifth", "sixth"} {
+			r.add(prefix, 1, placement.Spec{})
+			r.live(30)
+		}
+		r.live(300)
+		r.down = func(*placement.Owner) bool { return isOutage }
+		added := r.start("p", 3)
+		r.live(175)
+		if isOutage {
+			r.wantStopped(1)
+		} else if n := r.lastingOn(added...); n < 8 {
+			t.Errorf("the new workers have %d of 24 lasting chains", n)
+		}
+	}
+}

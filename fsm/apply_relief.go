@@ -61,6 +61,9 @@ func (t *tx) enforceEvictShare(d *placement.Decision) placement.Verdict {
 				d.To, to.Intake.Given)
 		}
 		given.ScoredBy = d.ScoredBy
+		if t.level >= feature.DipScore {
+			given.Score = d.ScoreFrom
+		}
 		if !isHandOver {
 			given.Open++
 			taken.Open++
@@ -177,6 +180,8 @@ type reliefRecord struct {
 	Open     int    `cbor:"5,keyasint,omitempty"`
 	Base     int    `cbor:"6,keyasint,omitempty"`
 	ScoredBy string `cbor:"7,keyasint,omitempty"`
+
+	Score placement.Score `cbor:"8,keyasint,omitempty"` // since feature level 15
 }
 
 type arrivalRecord struct {

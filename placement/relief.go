@@ -16,6 +16,9 @@ type Relief struct {
 	Open     int    // how many of the round's moves have not completed, including cancelled ones
 	Base     int    // the number of chains from which Size was computed; see Config.EvictShare
 	ScoredBy string // the origin of the low score; see [Decision].ScoredBy
+
+	// Score is the low score that caused the round's last move, from feature level 15 on.
+	Score Score
 }
 
 // Arrival records a copy that moved to a node because its former node was overloaded.

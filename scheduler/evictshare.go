@@ -63,7 +63,8 @@ func (r *ruling) roundAfterMove() (placement.Relief, bool) {
 // nextRoundAt returns the earliest start of the source node's next eviction round.
 func (r *ruling) nextRoundAt() placement.Time {
 	last := r.p.reservations.plannedNode(r.from).Relief
-	if r.score < r.floor-r.gap {
+	showsEffect := r.score > last.Score
+	if showsEffect || r.score < r.floor-r.gap {
 		return relief.WaitsUntil(last)
 	}
 	return relief.DipWaitsUntil(last)

@@ -71,6 +71,29 @@ func TestS36TimesToEmptyAndRefill(t *testing.T) {
 	}
 }
 
+// A slight dip needs three rounds here. They follow each other at the usual pace if the score shows their effect at
+// once. If it is late, the node waits for it, and so gives up no more chains than it must.
+func TestS36SlightDip(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ late, lowMinutes int }{{0, 6}, {5, 14}} {
+		f := newRingFleet(t, 1)
+		var held []int
+		low := 0
+		for minute := range 25 {
+			held = append(held, f.copiesOn("n1"))
+			if held[minute] > 17 {
+				low++
+			}
+			seen := held[max(minute-c.late, 0)]
+			f.push(time.Hour, rowsOf("*", 1.2-0.04*float64(seen), 0.9, 0.9, 0.9))
+			f.run(time.Minute)
+		}
+		if low > c.lowMinutes || f.copiesOn("n1") != 17 {
+			t.Errorf("with scores %d minutes late, n1 holds %v", c.late, held)
+		}
+	}
+}
+
 // A node that has lost a third of its chains to a passing fault gets them back after its rest.
 func TestS36RefillAfterPassingFault(t *testing.T) {
 	t.Parallel()

@@ -66,6 +66,7 @@ const (
 	OnlyVote = 15 // the successor of the only voter demotes it; the log is unchanged
 
 	HalfOwned = 15 // rounds of hand-overs grow only when a node has given up half of what it owned
+	DipScore  = 15 // a round remembers the score that caused it
 
 	Latest = 15 // the highest level in this table
 )

@@ -10,7 +10,7 @@
 // five rounds, it is that of all its chains.
 //
 //   - A node that is below the floor by no more than the gap waits six minutes after each of its first four rounds,
-//     unless it has given up more than a fifth of its chains.
+//     unless its score has risen, or it has given up more than a fifth of its chains.
 //   - A chain goes to the fittest node. That node has rounds, too: it takes its own share or that of the giver,
 //     whichever is larger.
 //   - After its rest, a node is refilled in such rounds. Clearing the table ends the rest.

@@ -64,7 +64,8 @@ func (r *Runtime) addresses() *addressBook {
 	}
 	b.namedServers = namedServers(b.servers, b.nodeByInstance)
 	list := func(instance, address string) {
-		b.addressByInstance[instance], b.listedAddresses[instance] = address, append(b.listedAddresses[instance], address)
+		b.addressByInstance[instance] = address
+		b.listedAddresses[instance] = append(b.listedAddresses[instance], address)
 	}
 	for _, s := range b.servers {
 		list(string(s.ID), dialAddress(s))

@@ -89,7 +89,8 @@ func (f *followerProgress) recordSuccess(to raft.ServerAddress, a *raft.AppendEn
 		matched.PrevLogEntry, matched.PrevLogTerm = a.Entries[last].Index, a.Entries[last].Term
 	}
 	if matched.PrevLogEntry >= f.nextNotice.PrevLogEntry {
-		f.address, f.nextNotice = to, matched
+		f.address = to
+		f.nextNotice = matched
 	}
 	f.nextNotice.LeaderCommitIndex = told
 }
@@ -122,7 +123,9 @@ func (n *commitNotifier) awaitMatch(ctx context.Context, servers []raft.Server, 
 // would accept the request, and commit entries that the cluster has since replaced.
 func (n *commitNotifier) enterTerm(term uint64) bool {
 	if term > n.term {
-		n.term, n.commitIndex, n.followers = term, 0, map[raft.ServerID]*followerProgress{}
+		n.term = term
+		n.commitIndex = 0
+		n.followers = map[raft.ServerID]*followerProgress{}
 	}
 	return term == n.term
 }
@@ -141,7 +144,8 @@ func (n *commitNotifier) recordCommitIndex(term, index uint64) {
 func (n *commitNotifier) reset() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.commitIndex, n.followers = 0, map[raft.ServerID]*followerProgress{}
+	n.commitIndex = 0
+	n.followers = map[raft.ServerID]*followerProgress{}
 }
 
 // run sends commit notices until the channel is closed, and then waits for those in flight.
@@ -164,7 +168,8 @@ func (n *commitNotifier) run(closed <-chan struct{}) {
 			ahead := max(time.Until(next), 0) + commitNoticeGap
 			next = time.Now().Add(ahead)
 			if ahead > commitNoticeBurst*commitNoticeGap {
-				changed, rested = nil, time.After(commitNoticeGap)
+				changed = nil
+				rested = time.After(commitNoticeGap)
 			}
 		}
 		select {

@@ -57,7 +57,8 @@ func TestCommitNewsAreLimited(t *testing.T) {
 		for index := uint64(1); index <= commits; index++ {
 			time.Sleep(every)
 			news.recordCommitIndex(1, index)
-			if synctest.Wait(); index <= commitNoticeBurst && told.Load() != index {
+			synctest.Wait()
+			if index <= commitNoticeBurst && told.Load() != index {
 				t.Errorf("commit %d was not told at once", index)
 			}
 		}

@@ -71,7 +71,8 @@ func (s *dialedStream) Write(b []byte) (sent int, err error) {
 		return 0, s.dialErr
 	}
 	for piece := range slices.Chunk(b, chunkBytes) {
-		if s.requestBytes += len(piece); s.requestBytes >= chunkBytes {
+		s.requestBytes += len(piece)
+		if s.requestBytes >= chunkBytes {
 			s.largeRequests.streams.Store(s, s.Conn)
 			queued := time.Duration(min(s.requestBytes, sendQueueMaxBytes)/chunkBytes) * time.Second
 			s.Conn.SetDeadline(time.Now().Add(requestTimeout + queued))

@@ -36,7 +36,8 @@ func (r *Runtime) WatchLeader(ctx context.Context) error {
 	defer listening.Wait()
 	listening.Go(func() { r.watchLeaderSilence(ctx) })
 	for ctx.Err() == nil {
-		missed, s := r.leaderMissing.Next(), r.server.Load()
+		missed := r.leaderMissing.Next()
+		s := r.server.Load()
 		if leader := s.missingLeader(); leader != "" && r.isVoter() {
 			r.tryEarlyElection(ctx, s, leader)
 		}

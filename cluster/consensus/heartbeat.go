@@ -170,7 +170,9 @@ func (r *Runtime) WatchElections(ctx context.Context) error {
 	r.findVoterNames(ctx)
 	var patience tuning.Patience
 	since := r.cfg.Elapsed()
-	began, standby, last := since, since, r.Heartbeat() // standby: when this node last was a voter, or changed its timeout
+	began := since
+	standby := since // when this node last was a voter, or changed its timeout
+	last := r.Heartbeat()
 	for beat.Wait(ctx, time.Second) {
 		now, votes, running := r.cfg.Elapsed(), r.isVoter(), r.Heartbeat()
 		r.timeoutLoweringDelay.Store(int64(patience.Observe(now-began, r.View().Heartbeat.Timeout)))

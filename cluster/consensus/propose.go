@@ -174,7 +174,8 @@ func (p *proposer) collectBatch(first *proposal) (batch []*proposal, rest *propo
 	for {
 		select {
 		case request := <-p.queue:
-			ops, bytes = ops+len(request.ops), bytes+request.bytes
+			ops += len(request.ops)
+			bytes += request.bytes
 			if ops > fsm.BatchOpsMax || bytes > fsm.BatchBytesMax-entryOverhead || request.fence != (Fence{}) {
 				return batch, request
 			}
@@ -216,7 +217,8 @@ func (p *proposer) answerBatch(batch []*proposal, future raft.ApplyFuture, ops i
 	for _, request := range batch {
 		o := proposalOutcome{err: err}
 		if err == nil {
-			o.results, results = results[:len(request.ops):len(request.ops)], results[len(request.ops):]
+			o.results = results[:len(request.ops):len(request.ops)]
+			results = results[len(request.ops):]
 		}
 		request.done <- o
 	}

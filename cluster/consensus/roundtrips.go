@@ -98,7 +98,8 @@ func (t *heartbeatTracker) recordMiss(id raft.ServerID) {
 func (t *heartbeatTracker) scheduleNext(id raft.ServerID, interval time.Duration) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	a, now := t.statsFor(id), time.Now()
+	a := t.statsFor(id)
+	now := time.Now()
 	if a.nextSendAt.Before(now) {
 		a.nextSendAt = now
 	}

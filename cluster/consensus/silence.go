@@ -43,7 +43,8 @@ func (r *Runtime) watchLeaderSilence(ctx context.Context) {
 func (r *Runtime) isLeaderSilent(s *server) bool {
 	// Read timerDue first. watchLeaderSilence writes lastPause before the next timerDue, so no pause is missed.
 	due := time.Duration(r.pauseDetector.timerDue.Load())
-	since, now := time.Duration(r.pauseDetector.lastPause.Load()), r.cfg.Elapsed()
+	since := time.Duration(r.pauseDetector.lastPause.Load())
+	now := r.cfg.Elapsed()
 	ran := now-since >= s.heartbeatTimeout && now-due <= s.heartbeatTimeout/pauseThresholdDivisor
 	busy := r.storage.Load().log.Stalled() > 0 || s.trans.incomingSnapshot.Load() != nil
 	return ran && !busy && s.raft.State() != raft.Leader && s.leaderSilence() >= s.heartbeatTimeout

@@ -76,7 +76,8 @@ func newSerialTransport(trans *raft.NetworkTransport, heartbeat time.Duration) *
 	t.generations = new(streamGenerations)
 	t.committedTimeout = func() time.Duration { return 0 }
 	t.hasDiverged = func(*raft.AppendEntriesRequest) bool { return false }
-	t.onLeaderCommit, t.onSnapshotStall = func(uint64) {}, func() {}
+	t.onLeaderCommit = func(uint64) {}
+	t.onSnapshotStall = func() {}
 	t.skipStoredEntry = func(*raft.AppendEntriesRequest) {}
 	t.onHeartbeatTimeout = func(string) {}
 	t.onSendSnapshot = func(raft.ServerID, *raft.InstallSnapshotRequest) {}

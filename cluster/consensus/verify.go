@@ -67,7 +67,8 @@ const leaseBatchDelay = 20 * time.Millisecond
 // newLeaseVerifier returns a verifier whose voters also write to their disks.
 func newLeaseVerifier(r *Runtime, raftServer *raft.Raft, term uint64) *leadershipVerifier {
 	v := newVerifier(r, raftServer, term)
-	v.batchDelay, v.writeOwnDisk = leaseBatchDelay, r.cfg.CheckDisk
+	v.batchDelay = leaseBatchDelay
+	v.writeOwnDisk = r.cfg.CheckDisk
 	return v
 }
 

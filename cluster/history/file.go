@@ -130,7 +130,8 @@ func (s *Store) appendToFile(data []byte) (*block, error) {
 	if err != nil {
 		return nil, err
 	}
-	b.file, b.fileOffset = f, f.size+int64(headerBytes)
+	b.file = f
+	b.fileOffset = f.size + int64(headerBytes)
 	f.size += int64(len(data))
 	return b, nil
 }
@@ -239,7 +240,8 @@ func (s *Store) scanFile(f *file, newest bool) (blocks []*block, err error) {
 		}
 		b, err := parseHeader(head)
 		if err == nil {
-			b.file, b.fileOffset = f, f.size+int64(headerBytes)
+			b.file = f
+			b.fileOffset = f.size + int64(headerBytes)
 			if b.fileOffset+int64(b.size) > info.Size() {
 				err = errDamaged
 			} else if newest {

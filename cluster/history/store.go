@@ -93,7 +93,8 @@ func (s *Store) Add(e *fsm.Entry) {
 	if e.Index <= s.lastIndex {
 		return
 	}
-	b, lineage := s.lastBlock(), crc64.Checksum([]byte(e.Lineage), crc64.MakeTable(crc64.ECMA))
+	b := s.lastBlock()
+	lineage := crc64.Checksum([]byte(e.Lineage), crc64.MakeTable(crc64.ECMA))
 	if b == nil || b.closed || b.changeCount >= changesPerBlock || b.Lineage != lineage || e.After > s.lastIndex {
 		s.closeLastBlock()
 		b = &block{span: span{After: s.lastIndex, Base: uint64(e.Base), Lineage: lineage}}
@@ -103,13 +104,17 @@ func (s *Store) Add(e *fsm.Entry) {
 		}
 		s.blocks = append(s.blocks, b)
 	}
-	s.lastIndex, b.Until, b.Revision = e.Index, e.Index, uint64(e.Revision)
+	s.lastIndex = e.Index
+	b.Until = e.Index
+	b.Revision = uint64(e.Revision)
 	if !e.Wall.IsZero() {
 		ms := e.Wall.UnixMilli()
 		b.First, b.Last = min(cmp.Or(b.First, ms), ms), max(b.Last, ms)
 	}
 	if !e.Empty() {
-		b.entries, b.changeCount, b.Kinds = append(b.entries, e), b.changeCount+e.Changes(), b.Kinds|e.Kinds()
+		b.entries = append(b.entries, e)
+		b.changeCount += e.Changes()
+		b.Kinds |= e.Kinds()
 	}
 }
 

@@ -18,7 +18,8 @@ type ownerMetrics struct {
 // observe updates the metrics with the changes of owners since the last call.
 func (o *ownerMetrics) observe(view *fsm.View, m *metrics.Metrics) {
 	old := o.lastView
-	if o.lastView = view; old == nil {
+	o.lastView = view
+	if old == nil {
 		o.handOverStarts = map[placement.ChainID]placement.Time{}
 		return
 	}
@@ -42,7 +43,8 @@ func (o *ownerMetrics) observe(view *fsm.View, m *metrics.Metrics) {
 		case placement.KindHandOver:
 			o.handOverStarts[chain] = r.At
 		case placement.KindRelease, placement.KindExpire:
-			if lost[chain] = r.At; view.Owner(chain) == nil { // the chain no longer needs an owner
+			lost[chain] = r.At
+			if view.Owner(chain) == nil { // the chain no longer needs an owner
 				delete(o.handOverStarts, chain)
 			}
 		case placement.KindGrant:

@@ -83,7 +83,8 @@ func (t *leadership) runPoolEvictions(ctx context.Context, pool placement.PoolID
 	g := guard.Guard{Log: &t.scorer.faultLog, Registry: t.Registry}
 	evictor := t.poolManager.NewEvictor(pool)
 	evictor.Run = func(in scheduler.Input, work func(scheduler.Input)) {
-		if in = t.withCurrentScorer(in); in.Watch == nil {
+		in = t.withCurrentScorer(in)
+		if in.Watch == nil {
 			work(in)
 			return
 		}

@@ -85,7 +85,8 @@ func (t *leadership) planWithUserScorer(ctx context.Context) {
 	t.runPlanningLoop(ctx, active, func(in scheduler.Input, changes scheduler.Changes) scheduler.Plan {
 		plan := scheduler.Plan{Next: in.Cursor}
 		again := true
-		if in = t.withCurrentScorer(in); in.Watch != nil {
+		in = t.withCurrentScorer(in)
+		if in.Watch != nil {
 			in.Watch.Holders = map[placement.ChainID][]scoring.HolderScore{}
 			progress.markProgress()
 			defer progress.markWaiting()
@@ -122,7 +123,8 @@ func (t *leadership) planWithFallbackScorer(ctx context.Context) {
 		if planner == nil {
 			planner = scheduler.NewPlanner()
 		}
-		if in = t.withCurrentScorer(in); in.Watch != nil {
+		in = t.withCurrentScorer(in)
+		if in.Watch != nil {
 			t.scorer.guard.Without(ctx, in, trouble, func(in scheduler.Input) { plan = t.timedPlan(planner, in, changes) })
 		}
 		plan.Wake = reconcile.Earlier(plan.Wake, in.Now.Add(in.Config.TickInterval)) // a hung scorer may recover

@@ -40,7 +40,8 @@ func (l *Loop) Sync(ctx context.Context, batch sessions.Batch) (sessions.Answer,
 	round := t.poolManager.Record(batch)
 	// Propose without a fence, so that concurrent batches can share a log entry.
 	results, err := t.commitRound(ctx, "requests of workers", consensus.Fence{}, round)
-	if t.poolManager.Settle(round, results); err != nil {
+	t.poolManager.Settle(round, results)
+	if err != nil {
 		return sessions.Answer{}, err
 	}
 	// A committed entry already confirms leadership: a majority wrote it in this term, after the requests arrived.

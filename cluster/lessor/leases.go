@@ -103,7 +103,8 @@ func (l *Leases) Decide(processes []placement.Incarnation, decided bool) {
 		return
 	}
 	for _, p := range processes {
-		if l.blockingProposals[p]--; l.blockingProposals[p] <= 0 {
+		l.blockingProposals[p]--
+		if l.blockingProposals[p] <= 0 {
 			delete(l.blockingProposals, p)
 		}
 	}
@@ -133,7 +134,8 @@ func (l *Leases) Record(asked Renewal) (time.Duration, error) {
 	case asked.Stopping:
 		l.stopping[asked.Incarnation] = true
 	}
-	l.renewedAt[asked.Incarnation], l.lastRenewal[asked.Node] = now, asked
+	l.renewedAt[asked.Incarnation] = now
+	l.lastRenewal[asked.Node] = asked
 	return view.LeaseTTL(), nil
 }
 
@@ -262,7 +264,9 @@ func (l *Leases) Settled(view *fsm.View) bool {
 	}
 	now, steady := l.cfg.Clock()
 	if l.shortenedTTL != ttl || l.configGeneration != view.ConfigGeneration {
-		l.shortenedTTL, l.configGeneration, l.shortenedAt = ttl, view.ConfigGeneration, now
+		l.shortenedTTL = ttl
+		l.configGeneration = view.ConfigGeneration
+		l.shortenedAt = now
 	}
 	return max(l.shortenedAt, steady).Add(view.LeaseMax) <= now
 }

@@ -170,7 +170,8 @@ func (b *bootstrapper) step(ctx context.Context) error {
 	if err := b.bootstrap(ctx); err != nil || !b.dir.Fresh() {
 		return err
 	}
-	if b.resolveSeeds(ctx); b.seeds == nil && len(b.member.cfg.Seeds) > 0 {
+	b.resolveSeeds(ctx)
+	if b.seeds == nil && len(b.member.cfg.Seeds) > 0 {
 		return nil // the pledge protocol must not start before the seeds are resolved
 	}
 	_, pledged := b.pledgeMachine.Pledge()
@@ -283,7 +284,8 @@ func (b *bootstrapper) sendRequest(ctx context.Context, send pledge.Send) {
 	default:
 		return // too many calls are in flight; the request is repeated later
 	}
-	to, body := b.discovered.target(send), rpc.PledgeRequest{
+	to := b.discovered.target(send)
+	body := rpc.PledgeRequest{
 		Request: send.Request, Known: b.discovered.recentContacts(time.Now()),
 	}
 	body.Key = b.member.keyProof()
@@ -385,7 +387,11 @@ func (b *bootstrapper) resolveSeeds(ctx context.Context) {
 		defer cancel()
 		seeds := b.member.seedAddresses(calling)
 		b.awaitLobby(ctx)
-		_ = b.runOnLoop(ctx, func() { b.resolvingSeeds, b.seedsResolvedAt, b.seeds = false, time.Now(), seeds })
+		_ = b.runOnLoop(ctx, func() {
+			b.resolvingSeeds = false
+			b.seedsResolvedAt = time.Now()
+			b.seeds = seeds
+		})
 	})
 }
 

@@ -109,7 +109,8 @@ func (o *Offline) readSnapshot() error {
 	if err := o.machine.Restore(from); err != nil {
 		return fmt.Errorf("snapshot %s: %w", meta.ID, err)
 	}
-	o.lastIndex, o.lastTerm, o.config = meta.Index, meta.Term, meta.Configuration
+	o.lastIndex, o.lastTerm = meta.Index, meta.Term
+	o.config = meta.Configuration
 	return nil
 }
 

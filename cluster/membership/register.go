@@ -58,7 +58,9 @@ func (m *Member) Enrolled() <-chan struct{} { return m.registration.changed.Next
 // joinRequest returns the join request of this process.
 func (m *Member) joinRequest() rpc.JoinRequest {
 	a := m.announcement()
-	a.Instance, a.Process, a.Ended = m.Instance(), m.processID, m.cfg.Ended()
+	a.Instance = m.Instance()
+	a.Process = m.processID
+	a.Ended = m.cfg.Ended()
 	a.SetAddresses(m.addresses())
 	req := rpc.JoinRequest{Announce: a, ListedIn: m.listedLineage(), Key: m.keyProof(), ReadsLevel: true}
 	if a.NeedsQuotaLevel() {

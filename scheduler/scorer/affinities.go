@@ -32,7 +32,8 @@ type colocation struct {
 const followersMax = 32
 
 func (s *scoredCopy) setAffinities() {
-	c, w := &s.currentChain, &s.affinities
+	c := &s.currentChain
+	w := &s.affinities
 	*w = affinities{
 		colocations:        w.colocations[:0],
 		followers:          w.followers[:0],
@@ -97,7 +98,8 @@ func (s *scoredCopy) colocatesWithCurrent(c *placement.Chain) bool {
 
 // addFollowers adds, as followers, the chains on the copy's node that ask to be colocated with the given group.
 func (s *scoredCopy) addFollowers(p *scheduler.Peers) {
-	c, w := &s.currentChain, &s.affinities
+	c := &s.currentChain
+	w := &s.affinities
 	looks := 0
 	for id := range p.Namers() {
 		if looks++; max(looks, len(w.followers)) > followersMax {
@@ -146,7 +148,9 @@ func (s *scoredCopy) keepsSpread(f *placement.Chain, from placement.NodeID, n *n
 // countPeerCopies is [scheduler.Peers.On] without the current chain's own copies. If i is noIndex, it counts on all
 // nodes.
 func (s *scoredCopy) countPeerCopies(p *scheduler.Peers, i int) (members, namers int) {
-	c, own, id := &s.currentChain, 0, placement.NodeID("")
+	c := &s.currentChain
+	own := 0
+	id := placement.NodeID("")
 	if i != noIndex {
 		id = s.nodes[i].ID
 	}
@@ -169,7 +173,8 @@ func boolToInt(yes bool) int {
 // missedColocations returns the colocation rank of node i, a sum of penalties: 2 for each wanted group without a
 // copy there, 1 for each group whose leader is missing, and 2 if the chain's followers could not come along.
 func (s *scoredCopy) missedColocations(i int) (missed int32) {
-	w, n := &s.affinities, &s.nodes[i]
+	w := &s.affinities
+	n := &s.nodes[i]
 	for _, x := range w.colocations {
 		if members, _ := s.countPeerCopies(x.Peers, i); members == 0 {
 			missed += 2
@@ -190,7 +195,8 @@ func (s *scoredCopy) missedColocations(i int) (missed int32) {
 // i. It counts both the copies that they avoid and the copies that avoid them. Conflicts among the copy and its
 // followers are ignored.
 func (s *scoredCopy) countConflicts(i int) int32 {
-	w, count := &s.affinities, 0
+	w := &s.affinities
+	count := 0
 	for k := range w.antiAffinities {
 		p := &w.antiAffinities[k]
 		members, namers := p.On(s.nodes[i].ID)
@@ -198,7 +204,8 @@ func (s *scoredCopy) countConflicts(i int) int32 {
 			if o := &w.antiAffinities[j]; o.Label == p.Label &&
 				(w.antiAffinityChains[j] != s.currentChain.Chain || s.currentChain.hasCopyOn(i)) &&
 				s.reservations.Holds(w.antiAffinityChains[j], s.nodes[i].ID) {
-				members, namers = members-boolToInt(o.Member), namers-boolToInt(o.Namer)
+				members -= boolToInt(o.Member)
+				namers -= boolToInt(o.Namer)
 			}
 		}
 		count += members*boolToInt(p.Namer) + namers*boolToInt(p.Member)

@@ -76,8 +76,8 @@ func TestAxesFallWithTrouble(t *testing.T) {
 // Otherwise moves could go round in circles.
 func TestPriceIsAPotential(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		l, use := resourceTable{resources: []resource{{meanUtilization: 1000, toBands: 1 / (1000 * deviationBand)}}},
-			rapid.Int64Range(0, 1500)
+		l := resourceTable{resources: []resource{{meanUtilization: 1000, toBands: 1 / (1000 * deviationBand)}}}
+		use := rapid.Int64Range(0, 1500)
 		rise := func(from, to int64) float64 {
 			return float64(to-from) * l.penaltySlope(&node{gauges: []resourceGauge{{use: from, invCapacity: 1}}}, 0,
 				float64(to-from))

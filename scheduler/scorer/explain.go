@@ -31,7 +31,8 @@ func (b *passScores) Axes(chain placement.ChainID, node placement.NodeID) (axes 
 		return nil, ""
 	}
 	s := b.copyToScoreOn(i)
-	o, score := s.rateNode(i), s.scoreOn(i)
+	o := s.rateNode(i)
+	score := s.scoreOn(i)
 	if why := s.whyExcluded(i); why != "" {
 		axes, limiting = []scheduler.Axis{{Name: "gate", Input: why}}, "gate"
 	} else if best := s.bestCandidate(); toScore(score) < placement.ScoreOne {
@@ -52,7 +53,9 @@ func (b *passScores) Axes(chain placement.ChainID, node placement.NodeID) (axes 
 // Contrast returns the score component that decides between two nodes. If the second node is "", the best other
 // node is used.
 func (b *passScores) Contrast(chain placement.ChainID, from, node, other placement.NodeID) scheduler.DecidingGoal {
-	s, i, j := b.copyOf(chain, from), b.nodeIndex(node), b.nodeIndex(other)
+	s := b.copyOf(chain, from)
+	i := b.nodeIndex(node)
+	j := b.nodeIndex(other)
 	if j == noIndex {
 		j = s.findBestCandidate(func(o *candidate) bool { return o.node != i }).node
 	}
@@ -64,7 +67,8 @@ func (b *passScores) Contrast(chain placement.ChainID, from, node, other placeme
 	}
 	x, y := s.rateNode(i), s.rateNode(j)
 	if s.whyExcluded(i)+s.whyExcluded(j) == "" {
-		if g.Axis = s.decidingComponent(&x, &y); x.beats(&y) {
+		g.Axis = s.decidingComponent(&x, &y)
+		if x.beats(&y) {
 			g.Axis = s.decidingComponent(&y, &x)
 		}
 	}
@@ -99,7 +103,9 @@ func (s *scoredCopy) whyUnfit(o *candidate) string {
 
 // decidingComponent returns the name of the score component that makes a candidate worse than the best one.
 func (s *scoredCopy) decidingComponent(o, best *candidate) string {
-	rank, name, most := o.ranks.firstDifference(&best.ranks), scheduler.LoadAxis, math.Inf(-1)
+	rank := o.ranks.firstDifference(&best.ranks)
+	name := scheduler.LoadAxis
+	most := math.Inf(-1)
 	if rank == rankOverCapacity {
 		return "capacity"
 	}
@@ -120,7 +126,8 @@ func (s *scoredCopy) decidingComponent(o, best *candidate) string {
 
 // whyExcluded returns why the rules exclude node i, or "".
 func (s *scoredCopy) whyExcluded(i int) string {
-	c, n := s.currentChain.Chain, &s.nodes[i]
+	c := s.currentChain.Chain
+	n := &s.nodes[i]
 	switch {
 	case i == s.victim && !s.needsNewNode, i != s.victim && s.canTakeCopy(i):
 		return ""
@@ -184,7 +191,8 @@ func (s *scoredCopy) spreadComponents(o *candidate, n *node) (list []component) 
 }
 
 func (s *scoredCopy) fitnessComponents(o *candidate, n *node) (list []component) {
-	c, held := &s.currentChain, s.currentChain.hasCopyOn(o.node)
+	c := &s.currentChain
+	held := s.currentChain.hasCopyOn(o.node)
 	add := func(name string, value float64, format string, args ...any) {
 		list = append(list, newComponent(name, rankFitness, value, unfitPrice*(1-value), format, args...))
 	}
@@ -264,7 +272,8 @@ func (s *scoredCopy) affinityComponents(o *candidate) (list []component) {
 		list = append(list, newComponent("colocate", rankColocate, 1, 0, "with the chains that want to be with it"))
 	}
 	if len(c.antiAffinities) > 0 {
-		count, labels := 0, make([]string, len(c.antiAffinities))
+		count := 0
+		labels := make([]string, len(c.antiAffinities))
 		for k := range c.antiAffinities {
 			p := &c.antiAffinities[k]
 			members, namers := s.countPeerCopies(p, o.node)
@@ -289,8 +298,10 @@ func (s *scoredCopy) resourceComponents(o *candidate, n *node) (list []component
 		sign = -1
 	}
 	for _, x := range s.demand.byResource {
-		r, fill := &s.resources[x.resourceIndex], s.utilizationWithCopy(o, x.resourceIndex)
-		name, text := r.name, fmt.Sprintf("%.1f%% in use, mean %.1f%%", 100*fill, 100*r.meanUtilization)
+		r := &s.resources[x.resourceIndex]
+		fill := s.utilizationWithCopy(o, x.resourceIndex)
+		name := r.name
+		text := fmt.Sprintf("%.1f%% in use, mean %.1f%%", 100*fill, 100*r.meanUtilization)
 		switch {
 		case x.resourceIndex == resourceLoad:
 			text = fmt.Sprintf("load %.4g, mean %.4g", fill/float64(placement.ScoreOne),

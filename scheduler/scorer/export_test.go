@@ -14,7 +14,8 @@ type Prefilter interface {
 
 // Best returns the best node for a copy as a search finds it, and as a comparison of all nodes does.
 func Best(scores scheduler.Scores, chain placement.ChainID, victim placement.NodeID) (found, best int) {
-	s, all := scores.(*passScores).copyOf(chain, victim), candidate{node: noIndex}
+	s := scores.(*passScores).copyOf(chain, victim)
+	all := candidate{node: noIndex}
 	for i := range s.nodes {
 		if o := s.rateNode(i); s.canTakeCopy(i) && o.beats(&all) {
 			all = o

@@ -156,7 +156,9 @@ func (b *passScores) syncReservations() {
 // resetDerived recomputes the cluster's means, and clears the caches that depend on the reservations.
 func (b *passScores) resetDerived() {
 	b.updateMeans()
-	b.reservationsVersion, b.currentChain.Chain, b.rulesByClass, b.lastRules = b.reservations.Version(), nil,
-		map[scheduler.Class]*classRules{}, nil
+	b.reservationsVersion = b.reservations.Version()
+	b.currentChain.Chain = nil
+	b.rulesByClass = map[scheduler.Class]*classRules{}
+	b.lastRules = nil
 	b.budgetSpent = !b.view.Budget(placement.CauseBalance, "*", "*").OK() // no node has that id
 }

@@ -67,10 +67,13 @@ func (b *passScores) filterFor(class *scheduler.Class, v int) (*targetFilter, ta
 func (b *passScores) filterForScore(class *scheduler.Class, v int, pushed placement.Score) (*targetFilter, target) {
 	n := &b.nodes[v]
 	c := b.rulesOf(class)
-	fitness, missed := b.fitness(c.preferences, v, true, n.fitnessCap(true, pushed, c.floor)), c.preferences.missedShare(v)
-	r, standard := c.spread.ranksOn(n), fitnessThresholds{c.floor, c.gap, min(toScore(fitness), c.floor)}
-	r[rankOverCapacity], r[rankFullDisk], r[rankFitness] = n.overCapacityRank(nil), n.fullDiskRank(0),
-		standard.rank(fitness)
+	fitness := b.fitness(c.preferences, v, true, n.fitnessCap(true, pushed, c.floor))
+	missed := c.preferences.missedShare(v)
+	r := c.spread.ranksOn(n)
+	standard := fitnessThresholds{c.floor, c.gap, min(toScore(fitness), c.floor)}
+	r[rankOverCapacity] = n.overCapacityRank(nil)
+	r[rankFullDisk] = n.fullDiskRank(0)
+	r[rankFitness] = standard.rank(fitness)
 	good := placement.Score(0) // round down to one of two values, so that more nodes share a filter
 	if relief.Paced(b.view) && pushed >= c.floor+c.gap {
 		good = c.floor + c.gap
@@ -95,7 +98,8 @@ func (b *passScores) rulesOf(class *scheduler.Class) *classRules {
 	if c := b.lastRules; c != nil && c.class == *class {
 		return c
 	}
-	if b.lastRules = b.rulesByClass[*class]; b.lastRules != nil {
+	b.lastRules = b.rulesByClass[*class]
+	if b.lastRules != nil {
 		return b.lastRules
 	}
 	spec := placement.Spec{Desired: class.Desired, Spread: class.Spread, MaxPerZone: class.MaxPerZone, Isolate: class.Isolate}
@@ -109,12 +113,14 @@ func (b *passScores) rulesOf(class *scheduler.Class) *classRules {
 		spec.Gap = &class.Gap
 	}
 	c := &classRules{class: *class, floor: b.view.Config.FloorFor(&spec), gap: b.view.Config.GapFor(&spec)}
-	c.excessAtFloor, c.preferences = priceExcessAt(c.floor.Float())-roundingMargin,
-		b.preferencesOf(preferenceKey{class.Require, class.Prefer, class.Near, class.Adapter})
-	if c.spread.compute(&b.domains, &spec, b.otherDomains(class)); class.Racks == "" {
+	c.excessAtFloor = priceExcessAt(c.floor.Float()) - roundingMargin
+	c.preferences = b.preferencesOf(preferenceKey{class.Require, class.Prefer, class.Near, class.Adapter})
+	c.spread.compute(&b.domains, &spec, b.otherDomains(class))
+	if class.Racks == "" {
 		c.spread.otherDomains = nil // the other copies' racks are unknown, but this copy shares none of them
 	}
-	b.rulesByClass[*class], b.lastRules = c, c
+	b.rulesByClass[*class] = c
+	b.lastRules = c
 	return c
 }
 
@@ -150,8 +156,11 @@ func (b *passScores) newFilter(
 			c.floor == 0 || !f.preferences.suits(i) {
 			continue
 		}
-		r, fitness := f.spread.ranksOn(n), b.fitness(f.preferences, i, false, n.fitnessCap(false, n.pushedRange.New, c.floor))
-		if r[rankFullDisk], r[rankFitness] = n.fullDiskRank(0), f.fitnessThresholds.rank(fitness); r.compare(&limit) > 0 {
+		r := f.spread.ranksOn(n)
+		fitness := b.fitness(f.preferences, i, false, n.fitnessCap(false, n.pushedRange.New, c.floor))
+		r[rankFullDisk] = n.fullDiskRank(0)
+		r[rankFitness] = f.fitnessThresholds.rank(fitness)
+		if r.compare(&limit) > 0 {
 			continue
 		}
 		warm := !c.class.Colocate && !c.class.Apart && !n.pushedRange.Omitted &&
@@ -165,13 +174,13 @@ func (b *passScores) newFilter(
 		} else if f.targetZone != n.zone {
 			f.targetZone = noIndex
 		}
-		f.idealTarget.surcharge, f.idealTarget.missedPreferences = min(f.idealTarget.surcharge, t.surcharge),
-			min(f.idealTarget.missedPreferences, t.missedPreferences)
+		f.idealTarget.surcharge = min(f.idealTarget.surcharge, t.surcharge)
+		f.idealTarget.missedPreferences = min(f.idealTarget.missedPreferences, t.missedPreferences)
 		_, worse := b.reservations.Crowding(n.ID)
 		f.worseCrowding = max(f.worseCrowding, worse)
 		k := r.firstDifference(&limit)
-		f.improvedGoal, f.keepsSpread = min(f.improvedGoal, k),
-			f.keepsSpread || slices.Compare(r[rankZone:rankFullDisk], limit[rankZone:rankFullDisk]) <= 0
+		f.improvedGoal = min(f.improvedGoal, k)
+		f.keepsSpread = f.keepsSpread || slices.Compare(r[rankZone:rankFullDisk], limit[rankZone:rankFullDisk]) <= 0
 		for x, g := range n.gauges {
 			if best := &f.idealTarget.gauges[x]; g.invCapacity > 0 && g.utilization() < best.utilization() {
 				*best = g
@@ -332,7 +341,8 @@ func (l *resourceTable) evennessGain(from, to *node, a resourceAmounts) (gain fl
 func (b *passScores) estimateGain(
 	f *targetFilter, here target, c *placement.Chain, slack float64,
 ) (gain float64, ok bool) {
-	a, d := b.amountsOf(b.scratchAmounts, c, b.view.WeightOn(c, here.ID), c.StoredBytes()), &b.scratchDemand
+	a := b.amountsOf(b.scratchAmounts, c, b.view.WeightOn(c, here.ID), c.StoredBytes())
+	d := &b.scratchDemand
 	b.scratchAmounts = a
 	d.compute(&b.resourceTable, a, true)
 	improves := f.improvedGoal != rankLoad
@@ -376,7 +386,8 @@ func (b *passScores) mayMoveForLoad(f *targetFilter, here target, d *demand, sla
 	}
 	return slices.ContainsFunc(f.paretoFrontier(&b.resourceTable), func(t target) bool {
 		rest := here.surcharge - t.surcharge - f.excessAtFloor
-		sum, leads := 0.0, here.missedPreferences > t.missedPreferences
+		sum := 0.0
+		leads := here.missedPreferences > t.missedPreferences
 		for _, x := range d.byResource {
 			if t.gauges[x.resourceIndex].invCapacity == 0 {
 				return false

@@ -93,7 +93,8 @@ func (r *resource) deviation(g *resourceGauge) float64 {
 // findResources lists the resources, and measures the nodes.
 func (b *passScores) findResources() {
 	names := []string{placement.ResourceLoad, placement.ResourceBytes, placement.ResourceCopies}
-	open, sized := make([]*placement.Node, 0, len(b.openNodes)), true
+	open := make([]*placement.Node, 0, len(b.openNodes))
+	sized := true
 	for i := range b.nodes {
 		n := &b.nodes[i]
 		for _, r := range n.Resources {
@@ -112,13 +113,15 @@ func (b *passScores) findResources() {
 	if variation := b.view.Loads.Variation; variation > 0 {
 		b.loadNoise = noiseBandsAbove + noiseBandsPerVariation*float64(variation)/100
 	}
-	size, gauges := scheduler.LoadCapacities(open), make([]resourceGauge, len(b.nodes)*len(b.resources))
+	size := scheduler.LoadCapacities(open)
+	gauges := make([]resourceGauge, len(b.nodes)*len(b.resources))
 	for i := range b.nodes {
 		n := &b.nodes[i]
 		n.gauges, gauges = gauges[:len(b.resources)], gauges[len(b.resources):]
 		b.setCapacity(n, resourceLoad, size(n.Node), math.MaxInt64)
 		b.setCapacity(n, resourceCopies, size(n.Node), math.MaxInt64)
-		if b.setCapacity(n, resourceBytes, float64(n.CapacityBytes), n.CapacityBytes); n.CapacityBytes <= 0 {
+		b.setCapacity(n, resourceBytes, float64(n.CapacityBytes), n.CapacityBytes)
+		if n.CapacityBytes <= 0 {
 			n.gauges[resourceBytes].limit = math.MaxInt64
 		}
 		for _, r := range n.Resources {
@@ -128,7 +131,8 @@ func (b *passScores) findResources() {
 	}
 	for k := range names {
 		r := &b.resources[k]
-		if r.isBalanced = r.nodeCount > 0 && b.view.Config.Balances(r.name) && (sized || k != resourceBytes); r.isBalanced {
+		r.isBalanced = r.nodeCount > 0 && b.view.Config.Balances(r.name) && (sized || k != resourceBytes)
+		if r.isBalanced {
 			b.balancedIndexes = append(b.balancedIndexes, k)
 		}
 	}
@@ -148,7 +152,8 @@ func (l *resourceTable) setCapacity(n *node, k int, capacity float64, limit int6
 	if capacity <= 0 {
 		return
 	}
-	if n.gauges[k] = (resourceGauge{limit: limit, invCapacity: 1 / capacity}); n.acceptsCopies {
+	n.gauges[k] = resourceGauge{limit: limit, invCapacity: 1 / capacity}
+	if n.acceptsCopies {
 		l.resources[k].capacity += capacity
 		l.resources[k].nodeCount++
 	}
@@ -193,13 +198,15 @@ func (l *resourceTable) updateMeans() {
 	size := 0.0
 	for _, k := range l.balancedIndexes {
 		r := &l.resources[k]
-		r.meanUtilization, r.refUtilization = r.use/r.capacity, max(r.use, 1)/r.capacity
+		r.meanUtilization = r.use / r.capacity
+		r.refUtilization = max(r.use, 1) / r.capacity
 		if k == resourceBytes {
 			r.refUtilization = max(r.refUtilization, referenceFillMin)
 		} else if k == resourceLoad && slices.Max(l.balancedIndexes) > resourceCopies {
 			r.refUtilization = max(r.refUtilization, referenceWeightMin*l.resources[resourceCopies].use/r.capacity)
 		}
-		r.toBands, r.toNodeShare = 1/(r.refUtilization*deviationBand), r.nodeCount/(r.refUtilization*r.capacity)
+		r.toBands = 1 / (r.refUtilization * deviationBand)
+		r.toNodeShare = r.nodeCount / (r.refUtilization * r.capacity)
 		size += r.use * r.toNodeShare / max(l.resources[resourceCopies].use, 1)
 	}
 	l.copySizeMin = min(2*size, smallCopySizeMax)
@@ -264,15 +271,18 @@ type resourceDemand struct {
 
 // compute computes the demand for the amounts. An existing copy is scaled up to at least copySizeMin.
 func (d *demand) compute(l *resourceTable, a resourceAmounts, exists bool) {
-	d.byResource, d.size = d.byResource[:0], 0
+	d.byResource = d.byResource[:0]
+	d.size = 0
 	for _, k := range l.balancedIndexes {
 		if a[k] > 0 {
 			share := float64(a[k]) * l.resources[k].toNodeShare
-			d.byResource, d.size = append(d.byResource, resourceDemand{k, float64(a[k]), share}), d.size+share
+			d.byResource = append(d.byResource, resourceDemand{k, float64(a[k]), share})
+			d.size += share
 		}
 	}
 	for i := range d.byResource {
-		if d.byResource[i].priceShare /= d.size; exists {
+		d.byResource[i].priceShare /= d.size
+		if exists {
 			d.byResource[i].amount *= max(l.copySizeMin/d.size, 1)
 		}
 	}
@@ -324,10 +334,12 @@ func (l *resourceTable) useMargin(from, to *node, k int, amount float64) float64
 // peakUse returns the node's highest use of any balanced resource, relative to resource.refUtilization, and that
 // resource.
 func (l *resourceTable) peakUse(n *node) (peak float64, resource int) {
-	peak, resource = math.Inf(-1), noIndex
+	peak = math.Inf(-1)
+	resource = noIndex
 	for _, k := range l.balancedIndexes {
 		if g := &n.gauges[k]; g.invCapacity > 0 && g.utilization()/l.resources[k].refUtilization > peak {
-			peak, resource = g.utilization()/l.resources[k].refUtilization, k
+			peak = g.utilization() / l.resources[k].refUtilization
+			resource = k
 		}
 	}
 	return peak, resource

@@ -45,15 +45,19 @@ func (b *passScores) setCurrentChain(c *placement.Chain) {
 		cur.spec, cur.preferences = c.Spec, b.preferencesOfSpec(c.Spec)
 		cur.floor, cur.gap = b.view.Config.FloorFor(c.Spec), b.view.Config.GapFor(c.Spec)
 	}
-	cur.Chain, cur.missingCopies, cur.holderNodes, cur.stayingNodes, cur.copies = c, b.view.Missing(c),
-		cur.holderNodes[:0], cur.stayingNodes[:0], cur.copies[:0]
+	cur.Chain = c
+	cur.missingCopies = b.view.Missing(c)
+	cur.holderNodes = cur.holderNodes[:0]
+	cur.stayingNodes = cur.stayingNodes[:0]
+	cur.copies = cur.copies[:0]
 	cur.pushedScores = b.pushedScores.For(c)
 	cur.isOverloadSuspect = slices.Contains(b.overloadSuspects, c.ID)
-	cur.antiAffinities, cur.colocations = b.reservations.Apart(c, cur.antiAffinities[:0]),
-		b.reservations.Together(c, cur.colocations[:0])
+	cur.antiAffinities = b.reservations.Apart(c, cur.antiAffinities[:0])
+	cur.colocations = b.reservations.Together(c, cur.colocations[:0])
 	for i := range c.Holders {
 		if at, known := b.indexOf[c.Holders[i].Node]; known {
-			if cur.holderNodes = append(cur.holderNodes, at); c.Stays(&c.Holders[i]) {
+			cur.holderNodes = append(cur.holderNodes, at)
+			if c.Stays(&c.Holders[i]) {
 				cur.stayingNodes = append(cur.stayingNodes, at)
 			}
 		}
@@ -105,17 +109,23 @@ func (b *passScores) copyOn(victim int) *scoredCopy {
 
 func (s *scoredCopy) resetFor(victim int) {
 	c := &s.currentChain
-	s.victim, s.from, s.needsNewNode, s.bestOtherCached, s.ownRating = victim, "", true, false, candidate{node: noIndex}
+	s.victim = victim
+	s.from = ""
+	s.needsNewNode = true
+	s.bestOtherCached = false
+	s.ownRating = candidate{node: noIndex}
 	s.fromNode = nil
 	if victim != noIndex {
 		n := &s.nodes[victim]
 		s.fromNode = n.Node
-		s.from, s.needsNewNode = n.ID, n.Draining() || !c.preferences.suits(victim) || s.customRefuses(n)
+		s.from = n.ID
+		s.needsNewNode = n.Draining() || !c.preferences.suits(victim) || s.customRefuses(n)
 	}
 	s.hasReturnBans = !s.needsNewNode && len(c.ReturnBans) > 0 && c.missingCopies <= 0 // bans apply only to balancing
 	weight, bytes := s.view.WeightOn(c.Chain, s.from), c.StoredBytes()
 	s.mustCheckAbility = c.spec.Owned || (c.Content == nil && (bytes > 0 || s.fromNode.HasRunner()))
-	if s.roomNeeded = s.amountsOf(s.roomNeeded, c.Chain, weight, s.view.SizeOf(c.Chain)); victim == noIndex {
+	s.roomNeeded = s.amountsOf(s.roomNeeded, c.Chain, weight, s.view.SizeOf(c.Chain))
+	if victim == noIndex {
 		bytes = s.roomNeeded[resourceBytes]
 	}
 	s.resourcesUsed = s.amountsOf(s.resourcesUsed, c.Chain, weight, bytes)
@@ -142,12 +152,14 @@ func (s *scoredCopy) referenceFitness() placement.Score {
 	if !s.needsNewNode {
 		return toScore(s.fitnessOn(s.victim))
 	}
-	c, most := &s.currentChain, placement.Score(0)
+	c := &s.currentChain
+	most := placement.Score(0)
 	for _, i := range s.openNodes {
 		if c.hasCopyOn(i) || !c.preferences.suits(i) {
 			continue
 		}
-		if most = max(most, toScore(s.fitnessOn(i))); most >= c.floor {
+		most = max(most, toScore(s.fitnessOn(i)))
+		if most >= c.floor {
 			return c.floor
 		}
 	}
@@ -171,7 +183,8 @@ func (s *scoredCopy) customRefuses(n *node) bool {
 // rulesAllow reports whether the placement rules let node i get the copy. The caller must check that the node
 // accepts copies and has room.
 func (s *scoredCopy) rulesAllow(i int) bool {
-	c, n := &s.currentChain, &s.nodes[i]
+	c := &s.currentChain
+	n := &s.nodes[i]
 	return !c.hasCopyOn(i) && c.preferences.suits(i) && !c.BackedOff(n.ID, s.view.Now) &&
 		!s.view.Occupied(c.Chain, n.Node) &&
 		(!s.mustCheckAbility || s.view.Unable(c.Chain, s.fromNode, n.Node) == "") &&
@@ -250,7 +263,9 @@ func (s *scoredCopy) bytesAddedTo(i int) int64 {
 
 // rateNode computes the copy's ranks and price on node i. It does not check whether the node may take the copy.
 func (s *scoredCopy) rateNode(i int) candidate {
-	n, sign, more := &s.nodes[i], 1.0, s.bytesAddedTo(i)
+	n := &s.nodes[i]
+	sign := 1.0
+	more := s.bytesAddedTo(i)
 	if i == s.victim {
 		sign = -1
 	}
@@ -258,13 +273,14 @@ func (s *scoredCopy) rateNode(i int) candidate {
 		node: i, ranks: s.spread.ranksOn(n), fitness: s.fitnessOn(i),
 		missedPreferences: s.currentChain.preferences.missedShare(i),
 	}
-	o.ranks[rankOverCapacity], o.ranks[rankFullDisk], o.ranks[rankFitness] = n.overCapacityRank(s.roomNeeded),
-		n.fullDiskRank(more),
-		s.fitnessThresholds.rank(o.fitness)
+	o.ranks[rankOverCapacity] = n.overCapacityRank(s.roomNeeded)
+	o.ranks[rankFullDisk] = n.fullDiskRank(more)
+	o.ranks[rankFitness] = s.fitnessThresholds.rank(o.fitness)
 	if s.whyVolumeTooFull(n, more) != "" {
 		o.ranks[rankFullDisk] = 2 // worse than a full source, so that load cannot break a tie
 	}
-	o.ranks[rankColocate], o.ranks[rankAntiAffinity] = s.missedColocations(i), s.countConflicts(i)
+	o.ranks[rankColocate] = s.missedColocations(i)
+	o.ranks[rankAntiAffinity] = s.countConflicts(i)
 	o.price = s.price(n, &s.demand, sign) + surcharge(o.fitness, o.missedPreferences)
 	return o
 }
@@ -272,7 +288,8 @@ func (s *scoredCopy) rateNode(i int) candidate {
 // findBestCandidate returns the best candidate that the filter accepts, other than the copy's own node. If there is
 // no such candidate, the result's node is noIndex.
 func (s *scoredCopy) findBestCandidate(passes func(*candidate) bool) candidate {
-	best, ideal := candidate{node: noIndex, ranks: worstRanks()}, false
+	best := candidate{node: noIndex, ranks: worstRanks()}
+	ideal := false
 	o := new(candidate)
 	for _, i := range s.openNodes {
 		n := &s.nodes[i]
@@ -281,7 +298,8 @@ func (s *scoredCopy) findBestCandidate(passes func(*candidate) bool) candidate {
 			ideal && zone == best.ranks[rankZone] && s.price(n, &s.demand, 1) >= best.price || !s.canTakeCopy(i) {
 			continue
 		}
-		if *o = s.rateNode(i); o.beats(&best) && passes(o) {
+		*o = s.rateNode(i)
+		if o.beats(&best) && passes(o) {
 			best, ideal = *o, o.ranks == ranks{rankZone: zone}
 		}
 	}
@@ -291,10 +309,11 @@ func (s *scoredCopy) findBestCandidate(passes func(*candidate) bool) candidate {
 // bestTarget returns the best other node that the copy may go to, busy or not.
 func (s *scoredCopy) bestTarget() *candidate {
 	if !s.bestOtherCached {
-		s.bestOther, s.bestOtherCached = s.findBestCandidate(func(o *candidate) bool {
+		s.bestOther = s.findBestCandidate(func(o *candidate) bool {
 			return !s.wouldBeUndone(o) &&
 				(!s.hasReturnBans || s.view.Now >= s.view.ReturnsUntil(s.currentChain.Chain, s.from, s.nodes[o.node].ID))
-		}), true
+		})
+		s.bestOtherCached = true
 	}
 	return &s.bestOther
 }

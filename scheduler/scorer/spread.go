@@ -56,8 +56,10 @@ type spread struct {
 // rack count as one rack.
 func (s *spread) compute(d *domains, spec *placement.Spec, others []domain) {
 	how, perZone, isolate := spec.Spread, spec.MaxPerZone, spec.Isolate
-	s.excessInZone, s.otherDomains = append(s.excessInZone[:0], make([]int32, d.zoneCount+1)...), s.otherDomains[:0]
-	if s.racklessShareRack = isolate == placement.IsolateRack; how != placement.SpreadNone || s.racklessShareRack {
+	s.excessInZone = append(s.excessInZone[:0], make([]int32, d.zoneCount+1)...)
+	s.otherDomains = s.otherDomains[:0]
+	s.racklessShareRack = isolate == placement.IsolateRack
+	if how != placement.SpreadNone || s.racklessShareRack {
 		s.otherDomains = append(s.otherDomains, others...)
 	}
 	if how == placement.SpreadNone && perZone == 0 && isolate != placement.IsolateZone {
@@ -67,7 +69,8 @@ func (s *spread) compute(d *domains, spec *placement.Spec, others []domain) {
 		s.excessInZone[o.zone]++
 	}
 	if isolate != placement.IsolateZone {
-		if s.excessInZone[noZone] = 0; d.mostHaveZone {
+		s.excessInZone[noZone] = 0
+		if d.mostHaveZone {
 			s.excessInZone[noZone] = int32((spec.Desired - 1) / d.zoneCount) //nolint:gosec // at most DesiredMax
 		}
 	}

@@ -53,13 +53,16 @@ func (b *passScores) Swaps(
 		found, spent := b.findSwaps(hot, copies)
 		slices.SortStableFunc(found, func(x, y copySwap) int { return cmp.Compare(y.gain, x.gain) })
 		for _, x := range found {
-			from, to, score := x.outgoing.node.ID, x.incoming.node.ID, scoreForPriceExcess(x.gainPerSize)
+			from := x.outgoing.node.ID
+			to := x.incoming.node.ID
+			score := scoreForPriceExcess(x.gainPerSize)
 			if try(x.outgoing.chain, x.incoming.chain, from, to, score) ||
 				try(x.incoming.chain, x.outgoing.chain, to, from, score) {
 				return
 			}
 		}
-		if work += spent; work > swapEffortMax {
+		work += spent
+		if work > swapEffortMax {
 			return
 		}
 	}
@@ -82,7 +85,8 @@ func (b *passScores) findSwaps(hot int, copies func(placement.NodeID) []*placeme
 	slices.SortStableFunc(partners, func(i, j int) int { return cmp.Compare(order(i), order(j)) })
 	mayGo := func(from, to int) (list []swappableCopy) {
 		for _, c := range copies(b.nodes[from].ID) {
-			if work += 20; b.moveKeepsGoals(c, from, to) {
+			work += 20
+			if b.moveKeepsGoals(c, from, to) {
 				list = append(list, swappableCopy{c, &b.nodes[from], slices.Clone(b.copyOn(from).resourcesUsed)})
 			}
 		}
@@ -109,18 +113,22 @@ func (b *passScores) findSwaps(hot int, copies func(placement.NodeID) []*placeme
 func (b *passScores) rateSwap(x *copySwap) bool {
 	size := 0.0
 	for _, k := range b.balancedIndexes {
-		net, share := float64(x.outgoing.resourcesUsed[k]-x.incoming.resourcesUsed[k]), b.resources[k].toNodeShare
+		net := float64(x.outgoing.resourcesUsed[k] - x.incoming.resourcesUsed[k])
+		share := b.resources[k].toNodeShare
 		x.gain += net * share * (b.penaltySlope(x.outgoing.node, k, -net) - b.penaltySlope(x.incoming.node, k, net))
 		size += math.Abs(net) * share
 	}
-	if x.gainPerSize = x.gain / max(size, swapSizeMin); size < swapSizeMin ||
+	x.gainPerSize = x.gain / max(size, swapSizeMin)
+	if size < swapSizeMin ||
 		x.gainPerSize <= priceExcessAt(b.view.Config.ScoreFloor) {
 		return false
 	}
 	for k := range b.resources {
-		net, n := x.outgoing.resourcesUsed[k]-x.incoming.resourcesUsed[k], x.incoming.node
+		net := x.outgoing.resourcesUsed[k] - x.incoming.resourcesUsed[k]
+		n := x.incoming.node
 		if net < 0 {
-			net, n = -net, x.outgoing.node
+			net = -net
+			n = x.outgoing.node
 		}
 		if use := n.gauges[k].use + net; net > 0 && (use > n.gauges[k].limit || k == resourceBytes && use > n.fullAtBytes) {
 			return false
@@ -134,9 +142,12 @@ func (b *passScores) rateSwap(x *copySwap) bool {
 func (b *passScores) moveKeepsGoals(c *placement.Chain, from, to int) bool {
 	b.setCurrentChain(c)
 	s := b.copyOn(from)
-	here, there := s.ownRating, s.rateNode(to)
-	here.ranks[rankFullDisk], there.ranks[rankFullDisk], here.ranks[rankOverCapacity], there.ranks[rankOverCapacity] = 0,
-		0, 0, 0
+	here := s.ownRating
+	there := s.rateNode(to)
+	here.ranks[rankFullDisk] = 0
+	there.ranks[rankFullDisk] = 0
+	here.ranks[rankOverCapacity] = 0
+	there.ranks[rankOverCapacity] = 0
 	return s.rulesAllow(to) && !b.nodes[to].refillPaused && len(s.affinities.followers) == 0 &&
 		there.ranks.compare(&here.ranks) <= 0 && there.missedPreferences <= here.missedPreferences
 }
@@ -159,7 +170,8 @@ func (b *passScores) Outsized(
 		for _, c := range copies(b.nodes[i].ID) {
 			a := b.amountsOf(nil, c, b.view.WeightOn(c, b.nodes[i].ID), c.StoredBytes())
 			if h := b.peakUseOf(a, &b.nodes[i]); h > peak {
-				x, peak = swappableCopy{c, &b.nodes[i], a}, h
+				x = swappableCopy{c, &b.nodes[i], a}
+				peak = h
 			}
 		}
 		return x, peak

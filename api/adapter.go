@@ -8,6 +8,8 @@ type AdapterRequest struct {
 	Copies []CopyState `json:"copies"`
 	// Features are the optional steps that the adapter can carry out: stop, set-aside.
 	Features []string `json:"features,omitempty" required:"false"`
+	// FreeBytes is what a new copy could use on the volume. It counts while no copy reports its own free bytes.
+	FreeBytes *uint64 `json:"free_bytes,omitempty" required:"false"`
 }
 
 // Features of an adapter.

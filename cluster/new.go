@@ -106,7 +106,7 @@ func assemble(cfg Config) (*Node, error) {
 	killed, kill := context.WithCancel(context.Background())
 	return &Node{
 		cfg: cfg, core: c, hostNames: names, disks: disks, nodes: nodes, gossip: gossip,
-		telemetry: telemetryStore, leader: lead,
+		telemetry: telemetryStore, volume: volume, leader: lead,
 		httpTransport: newTermAwareTransport(port, nodes),
 		pullTransport: port.NodeTransport(transport.KindPull, nodes.instanceOf),
 		lobby:         newLobby(cfg),

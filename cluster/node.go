@@ -41,6 +41,7 @@ type Node struct {
 	gossip        *gossip.Gossip
 	lobby         *lobby.Lobby
 	telemetry     *telemetry.Store
+	volume        *adapterVolume
 	leader        *leader.Loop
 	httpTransport *termAwareTransport
 	pullTransport *transport.NodeTransport

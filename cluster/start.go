@@ -80,6 +80,9 @@ func (n *Node) runParts(dir *datadir.Dir, parts *partGroup) {
 		})
 		parts.run("adapter", n.driver.Run)
 	}
+	if meter, ok := n.cfg.Adapter.(volumeMeter); ok {
+		parts.run("adapter's volume", func(ctx context.Context) error { return n.volume.watch(ctx, meter) })
+	}
 	if n.ownerSession != nil {
 		parts.run("owned chains", n.ownerSession.Run)
 	}

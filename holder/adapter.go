@@ -13,6 +13,13 @@ import (
 // Use it for local data that changes: a move waits until the new copy has every write, which it does not with
 // [Own] and a [Runner]. Those suit services without local data, or with data that does not change. For shards
 // in the files of a Go service, package shard has an Adapter.
+//
+// An adapter that reports free and used bytes in [Health] should also have the method
+//
+//	FreeBytes() (bytes uint64, known bool)
+//
+// It returns what a new copy could use on the volume, and is called once a second. Without it, a node whose copies
+// have left a full volume learns of new space only by trying a copy.
 type Adapter interface {
 	// Held lists the copies that are on this machine. It is called at the start, until it succeeds.
 	Held(ctx context.Context) ([]Replica, error)

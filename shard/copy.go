@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/holder"
-	"github.com/holdfast-cluster/holdfast/internal/sys/volume"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -264,8 +263,8 @@ func (c *localCopy) measure() holder.Health {
 			size = max(size, c.replica.refilledBytes())
 		}
 		c.health.SizeBytes = &size
-		if free, _, err := volume.Size(c.set.cfg.Dir); err == nil {
-			c.health.FreeBytes = new(uint64(free))
+		if free, known := c.set.FreeBytes(); known {
+			c.health.FreeBytes = &free
 		}
 	}
 	return c.health

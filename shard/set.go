@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/holder"
+	"github.com/holdfast-cluster/holdfast/internal/sys/volume"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -91,6 +92,12 @@ func (s *Set) Held(context.Context) ([]holder.Replica, error) { return listCopie
 
 // Features implements [holder.FeaturedAdapter].
 func (s *Set) Features() holder.Features { return holder.Features{Stop: true, SetAside: true} }
+
+// FreeBytes returns the free space on the volume of the copies; see [holder.Adapter].
+func (s *Set) FreeBytes() (bytes uint64, known bool) {
+	free, _, err := volume.Size(s.cfg.Dir)
+	return uint64(free), err == nil
+}
 
 // Do implements [holder.Adapter].
 func (s *Set) Do(ctx context.Context, step holder.Step) (holder.CopyState, error) {

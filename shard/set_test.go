@@ -320,3 +320,21 @@ func TestSetAside(t *testing.T) {
 		}
 	})
 }
+
+// A set must know its free space without a copy, but not without its directory.
+func TestFreeBytesWithoutCopy(t *testing.T) {
+	dir := t.TempDir()
+	open := func(string) (shard.Store, error) { return new(letters), nil }
+	set, err := shard.New(shard.Config{Node: "a", Dir: dir, Address: "a:80", Open: open})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer set.Close()
+	if free, known := set.FreeBytes(); !known || free == 0 {
+		t.Errorf("%d bytes are free, known: %v", free, known)
+	}
+	os.RemoveAll(dir)
+	if _, known := set.FreeBytes(); known {
+		t.Error("the free space of a missing directory is known")
+	}
+}

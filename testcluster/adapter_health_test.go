@@ -9,9 +9,11 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/agent"
+	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/cluster"
 	"github.com/holdfast-cluster/holdfast/holder"
 	"github.com/holdfast-cluster/holdfast/internal/testing/memstore"
+	"github.com/holdfast-cluster/holdfast/internal/testing/sweep"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/testcluster"
 )
@@ -30,6 +32,15 @@ func (a editedAdapter) Do(ctx context.Context, s holder.Step) (holder.CopyState,
 		edit(&state)
 	}
 	return state, err
+}
+
+// measuredOn is the key of the edit with the free bytes, a uint64, that a node's adapter measures without a copy.
+type measuredOn int
+
+func (a editedAdapter) FreeBytes() (bytes uint64, known bool) {
+	stored, _ := a.edits.Load(measuredOn(a.node))
+	bytes, known = stored.(uint64)
+	return bytes, known
 }
 
 // withEdits runs a test on four nodes, of which three have the chain.
@@ -141,4 +152,56 @@ func TestCopyLeavesFillingVolume(t *testing.T) {
 		s.whole(3)
 		s.write()
 	})
+}
+
+// A node that a full volume has emptied gets copies again soon after a clean-up. While the volume stays full, the
+// node is tried only if its adapter cannot measure without a copy, and then only once in the first minutes.
+func TestEmptiedVolumeIsRefilled(t *testing.T) {
+	sweep.Long(t)
+	for name, c := range map[string]struct {
+		measures            bool
+		fullFor, refilledIn time.Duration
+		attempts            int
+	}{
+		"measured":                   {true, 3 * time.Minute, 30 * time.Second, 0},
+		"not measured, briefly full": {false, time.Minute, 2 * time.Minute, 0},
+		"not measured, long full":    {false, 6 * time.Minute, 6 * time.Minute, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withEdits(t, func(s *stores, edits *sync.Map, _ int) {
+				s.must(s.Client().PatchConfig(s.t.Context(), map[string]any{"cooldown": "5s"}))
+				for _, id := range []string{"b", "c", "d"} {
+					s.must(s.Client().PutChain(s.t.Context(), id, api.Spec{Desired: new(3), Acks: new(1)}))
+				}
+				s.Advance(10 * time.Second)
+				node := s.members(s.Leader())[0]
+				setFree := func(bytes uint64) {
+					edits.Store(node, volume(bytes, 1<<20))
+					if c.measures {
+						edits.Store(measuredOn(node), bytes)
+					}
+				}
+				isEmpty := func() bool {
+					usage := s.View(node).Usage(s.ID(node))
+					return usage.Ready+usage.Pulling+usage.Dropping == 0
+				}
+				setFree(55 << 20)
+				s.WaitFor("the copies have left", time.Minute, isEmpty)
+				attempts := 0
+				for end := time.Now().Add(c.fullFor); time.Now().Before(end); {
+					wasEmpty := isEmpty()
+					s.Advance(100 * time.Millisecond)
+					if wasEmpty && !isEmpty() {
+						attempts++
+					}
+				}
+				if attempts != c.attempts || !isEmpty() {
+					s.t.Errorf("the full node was tried %d times, want %d; empty: %v", attempts, c.attempts, isEmpty())
+				}
+				setFree(400 << 20)
+				s.WaitFor("a copy is back", c.refilledIn, func() bool { return !isEmpty() })
+				s.write()
+			})
+		})
+	}
 }

@@ -33,6 +33,7 @@ type Adapter struct {
 	copies   map[holder.Replica]*replica
 	held     []holder.Replica // in the last request
 	features holder.Features  // in the last request
+	free     *uint64          // bytes, in the last request
 	errors   []string         // in the last request
 	numbered uint64           // the number of the last step
 	asked    time.Duration    // when the last request arrived
@@ -104,6 +105,16 @@ func (a *Adapter) Features() holder.Features {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.features
+}
+
+// FreeBytes returns the free space that the program has last reported for its volume; see [holder.Adapter].
+func (a *Adapter) FreeBytes() (bytes uint64, known bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.free == nil {
+		return 0, false
+	}
+	return *a.free, true
 }
 
 // Do implements [holder.Adapter]. It waits until the program reports the result. If all processes of the

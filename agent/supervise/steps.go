@@ -51,6 +51,7 @@ func (a *Adapter) Ask(ctx context.Context, in *api.AdapterRequest) (*api.Steps, 
 		a.replace(&process{id: id}, errReplaced)
 	}
 	a.asked = a.cfg.Awake()
+	a.free = in.FreeBytes
 	problems := append(a.takeFeatures(in.Features), a.take(in.Copies)...)
 	if len(problems) > 0 && !slices.Equal(problems, a.errors) {
 		go a.log.Warn("the adapter's request has errors", "errors", problems) // steps go on if nobody reads the log

@@ -13,7 +13,8 @@ import (
 )
 
 // findingsInput gathers what the findings depend on. Its cost depends on the number of workers only if
-// a table of scores names no node, and on the number of chains only if a table matches none but by labels.
+// a table of scores names no node, and on the number of chains only if a table matches none but by labels,
+// or a node with an adapter is empty.
 func (s *Server) findingsInput(v *fsm.View, status *api.ClusterStatus) *findings.Input {
 	in := &findings.Input{Status: status, Lease: v.LeaseTTL(), LeaseTTL: v.Config.LeaseTTL, RepairDelay: v.Config.RepairDelay}
 	in.Stretched = v.LeasesStretched && v.LeaseTTL() > placement.LeaseHeartbeats*v.Heartbeat.Timeout
@@ -27,7 +28,7 @@ func (s *Server) findingsInput(v *fsm.View, status *api.ClusterStatus) *findings
 				Conditions: s.conditionsOf(n, self), QuarantineWhy: fsm.WhyQuarantined(n), Maintenance: renderMaintenance(n),
 				Unreachable: api.ClusterTime(n.Unreachable), Owners: ownedByDead(v, n), NonVoter: n.NonVoter, CanOwn: n.CanOwn(),
 				MustRejoin: mustRejoin(n, recovery), Suspects: relief.Suspects(&v.View, n),
-				WasFull: wasFull(v, facts, id),
+				TooFull: isEmptyAndTooFull(v, facts, n),
 			})
 		}
 		return true
@@ -69,14 +70,27 @@ func (s *Server) findingsInput(v *fsm.View, status *api.ClusterStatus) *findings
 	return in
 }
 
-// nearlyFullBytes is the free space below which the volume of an adapter takes hardly any copy.
-const nearlyFullBytes = 128 << 20
-
-// wasFull reports whether a node without copies last found the volume of its adapter nearly full. The node's NoSpace
-// does not show that, because it ends with the last copy.
-func wasFull(v *fsm.View, facts placement.Facts, node placement.NodeID) bool {
-	sample, _ := facts.Sample(node)
-	return v.Usage(node).Ready == 0 && sample.RoomBytes > 0 && sample.RoomBytes < nearlyFullBytes
+// isEmptyAndTooFull reports whether a node has no copies, and its adapter's volume is too full for the rebalancer to
+// move any database there. The node's NoSpace does not show that, because it ends with the last copy.
+func isEmptyAndTooFull(v *fsm.View, facts placement.Facts, n *placement.Node) bool {
+	sample, _ := facts.Sample(n.ID)
+	usage := v.Usage(n.ID)
+	if sample.RoomBytes <= 0 || n.CapacityBytes > 0 || usage.Ready+usage.Pulling > 0 {
+		return false
+	}
+	limit := relief.VolumeLimit(sample.RoomBytes, v.Config.FullAt())
+	if relief.BytesForMove(sample.RoomBytes, 0) > limit {
+		return true
+	}
+	tooFull := false
+	v.Chains.Ascend("", func(_ placement.ChainID, c *placement.Chain) bool {
+		if c.Spec.Acks == nil {
+			return true
+		}
+		tooFull = relief.BytesForMove(sample.RoomBytes, v.SizeOf(c)) > limit
+		return tooFull
+	})
+	return tooFull
 }
 
 // lastRecovery returns the act of the last recovery of this cluster, or nil.

@@ -192,25 +192,43 @@ func TestStalledNode(t *testing.T) {
 	}
 }
 
-// volumeRoom is the telemetry of a cluster in which the adapter of n1 has that many bytes of room.
+// volumeRoom is the telemetry of a cluster in which the adapter of m9 has that many bytes of room.
 type volumeRoom struct {
 	Telemetry
 	bytes int64
 }
 
 func (r volumeRoom) Facts() placement.Facts {
-	samples := map[placement.NodeID]placement.Sample{"n1": {FreeBytes: r.bytes, RoomBytes: r.bytes}}
+	samples := map[placement.NodeID]placement.Sample{"m9": {FreeBytes: r.bytes, RoomBytes: r.bytes}}
 	return placement.Facts{Samples: placement.TableOf(samples)}
 }
 
-// A full volume stays in the status after its last copy has left. An empty node with room is no finding.
+// A volume that is too full for every database stays in the status after its last copy has left. An empty node with
+// room is no finding, nor is one whose capacity overrides its volume.
 func TestEmptiedFullVolume(t *testing.T) {
-	_, s := newBackend(t).serve("n1")
-	for bytes, want := range map[int64]string{50 << 20: "node-full", 1 << 30: "", 0: ""} {
-		s.cfg.Telemetry = volumeRoom{s.cfg.Telemetry, bytes}
-		status := into[api.ClusterStatus](t, ask(t, s, "GET", "/v1/status", ""), http.StatusOK)
-		if got := kindsOf(&status); got != want {
-			t.Errorf("with %d bytes of room: findings %q, want %q", bytes, got, want)
+	for _, c := range []struct {
+		room, capacity int64
+		want           bool
+	}{
+		{50 << 20, 0, true},
+		{600 << 20, 0, true},
+		{1 << 30, 0, false},
+		{0, 0, false},
+		{50 << 20, 1 << 30, false},
+	} {
+		f := newReplicated(t, 3, 1)
+		spec := `{"spec":{"desired":3,"acks":1,"size_bytes":524288000}}`
+		into[api.Chain](t, ask(t, f, "PUT", "/v1/chains/db", spec), http.StatusOK)
+		empty := &fsm.Announce{
+			Node: "m9", Instance: "instance-m9", Process: "process-m9", Role: placement.RoleServer,
+			Zone: "data", CapacityBytes: c.capacity, FeatureLevel: placement.ReplicationLevel,
+		}
+		empty.SetAddresses(placement.Addresses{Node: "m9:7400", HTTP: "m9:7401"})
+		f.must(empty)
+		f.cfg.Telemetry = volumeRoom{f.cfg.Telemetry, c.room}
+		status := into[api.ClusterStatus](t, ask(t, f, "GET", "/v1/status", ""), http.StatusOK)
+		if got := kindsOf(&status); strings.Contains(got, "node-full") != c.want {
+			t.Errorf("%+v: the findings are %q", c, got)
 		}
 	}
 }

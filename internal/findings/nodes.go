@@ -18,7 +18,7 @@ type Node struct {
 	State         string
 	Eligibility   string
 	NoSpace       bool
-	WasFull       bool // it has no copy with which to measure its volume, which was nearly full at the last reading
+	TooFull       bool // it has no copies, and its adapter's volume has too little space for one
 	NonVoter      bool
 	CanOwn        bool // it runs a service
 	MustRejoin    bool // its data directory is of the cluster before a recovery
@@ -173,10 +173,10 @@ func (n *Node) Troubles() []Trouble {
 		add("disk full", "only the disk reserve is left", "node-full", "has no space for new copies", "have no space for new copies",
 			"Free space there, enlarge the volume, or add nodes. To see its disk: holdfast node show NODE")
 	}
-	if n.WasFull && !n.NoSpace && n.State == api.NodeAlive {
-		add("disk full", "the volume was nearly full when its last copy left", "node-full",
+	if n.TooFull && !n.NoSpace && n.State == api.NodeAlive {
+		add("disk full", "the free space that its adapter last reported is too little for a copy", "node-full",
 			"has no space for new copies", "have no space for new copies",
-			"Free space there, and move one copy back. Without a copy, the last reading counts for an hour.")
+			"Free space there, or enlarge the volume. To see the reading: holdfast node explain NODE")
 	}
 	switch placement.Eligibility(n.Eligibility) {
 	case placement.NodeQuarantined:

@@ -1,7 +1,8 @@
 // Package relief has the rules by which a node gives up its chains if its run queue or memory is too high, or a
 // user's score is too low. It does so in rounds, because gauges and scores show the effect of a move only later
 // (docs/internals/rules.md#s36). The scheduler and the state machine share the rules. [Readings] rates the health
-// of a node, for the scorer and the leader. The package is pure.
+// of a node, for the scorer and the leader. [VolumeLimit] says when the volume of an adapter is full, for the scorer
+// and the status. The package is pure.
 //
 // # Rounds for a user's score
 //

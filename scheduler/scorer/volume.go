@@ -3,21 +3,9 @@ package scorer
 import (
 	"fmt"
 
+	"github.com/holdfast-cluster/holdfast/internal/relief"
 	"github.com/holdfast-cluster/holdfast/internal/text/units"
 	"github.com/holdfast-cluster/holdfast/placement"
-)
-
-// A node that declares no capacity may report the space on its adapter's volume. That space decides only whether
-// the disk is full. It is not used as a capacity, because other files and other nodes may share the volume.
-const (
-	freeBytesMin = 64 << 20 // a volume with less free space is full, whatever its size
-
-	// The rebalancer leaves headroom below a volume's limit: a fixed number of bytes, plus a fraction of the volume,
-	// plus a fraction of the copy. Without headroom, small changes in free space, or the node's own reserve for the
-	// copy, would evict the copy again.
-	headroomBytes         = 32 << 20
-	headroomVolumeDivisor = 32
-	headroomCopyDivisor   = 8
 )
 
 // readVolume computes from telemetry when the node's volume counts as full. It is for nodes that declare no
@@ -29,11 +17,11 @@ func (n *node) readVolume(facts placement.Facts, share float64) {
 	}
 	n.roomBytes = s.RoomBytes
 	n.freeBytes = s.FreeBytes
-	n.fullAtBytes = min(int64(share*float64(s.RoomBytes)), s.RoomBytes-freeBytesMin)
+	n.fullAtBytes = relief.VolumeLimit(s.RoomBytes, share)
 	// The node's NoSpace flag is more exact than its rounded telemetry. Still, evict copies only once the telemetry
 	// also shows little space. NoSpace is cleared when the last copy leaves, and with stale telemetry the rebalancer
 	// would then send the copies straight back.
-	if n.NoSpace && s.FreeBytes < max(2*freeBytesMin, s.RoomBytes/4) {
+	if n.NoSpace && s.FreeBytes < max(2*relief.FreeBytesMin, s.RoomBytes/4) {
 		n.fullAtBytes = -1
 	}
 }
@@ -48,8 +36,7 @@ func (s *scoredCopy) whyVolumeTooFull(n *node, bytes int64) string {
 	if n.roomBytes == 0 || s.needsNewNode || n.ID == s.from {
 		return ""
 	}
-	headroom := headroomBytes + n.roomBytes/headroomVolumeDivisor + bytes/headroomCopyDivisor
-	if n.fullDiskRank(bytes+headroom) > 0 {
+	if n.fullDiskRank(relief.BytesForMove(n.roomBytes, bytes)) > 0 {
 		return "too close to the limit for a move"
 	}
 	from := &s.nodes[s.victim]

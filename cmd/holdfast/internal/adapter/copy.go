@@ -101,11 +101,18 @@ func (c *copyDir) do(ctx context.Context, s holder.Step) (holder.CopyState, erro
 	}
 	state, err := c.server.Do(ctx, s)
 	if state.FreeBytes == nil {
-		if usage, err := disk.Usage(c.path); err == nil {
-			state.FreeBytes = &usage.Free
-		}
+		state.FreeBytes = freeBytesOf(c.path)
 	}
 	return state, err
+}
+
+// freeBytesOf returns the free space on the volume of a directory, or nil if it is unknown.
+func freeBytesOf(dir string) *uint64 {
+	usage, err := disk.Usage(dir)
+	if err != nil {
+		return nil
+	}
+	return &usage.Free
 }
 
 // create makes the directory, unless it exists.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
@@ -23,6 +24,8 @@ const (
 	askAgain    = 100 * time.Millisecond // after an error
 	stepTimeout = time.Minute            // if the step names none
 	stopTimeout = 9 * time.Second        // the supervisor kills what is left after 10 s
+
+	measureEvery = time.Second
 )
 
 // Node is the part of [client.Client] that an adapter uses.
@@ -34,6 +37,7 @@ type Node interface {
 type loop struct {
 	cfg      Config
 	database Database
+	free     atomic.Pointer[uint64] // bytes on the volume; nil = unknown
 
 	mu     sync.Mutex
 	copies map[string]*slot // by id
@@ -71,8 +75,21 @@ func Run(ctx context.Context, node Node, cfg Config, database Database) error {
 	for _, r := range held {
 		l.add(string(r.Chain), r.ID)
 	}
+	ctx, cancel := context.WithCancel(ctx)
+	var measuring sync.WaitGroup
+	defer measuring.Wait()
+	defer cancel()
+	measuring.Go(func() { l.measure(ctx) })
 	err = l.poll(ctx, node)
 	return errors.Join(err, l.stop())
+}
+
+// measure reads the free space until ctx ends. It runs beside poll, which a hanging volume must not hold up.
+func (l *loop) measure(ctx context.Context) {
+	for ctx.Err() == nil {
+		l.free.Store(freeBytesOf(l.cfg.Dir))
+		_ = sleep.For(ctx, measureEvery)
+	}
 }
 
 // add lists a copy, unless it is known.
@@ -88,17 +105,29 @@ func (l *loop) add(chain, id string) *slot {
 
 func (l *loop) poll(ctx context.Context, node Node) error {
 	process, failure := uuid.NewString(), ""
+	sendsFreeBytes := true
 	for ctx.Err() == nil {
+		ask := l.request(process)
+		if sendsFreeBytes {
+			ask.FreeBytes = l.free.Load()
+		}
 		asking, cancel := context.WithTimeout(ctx, askTimeout)
-		answer, err := node.Steps(asking, string(l.cfg.Node), l.request(process))
+		answer, err := node.Steps(asking, string(l.cfg.Node), ask)
 		cancel()
 		if err == nil {
 			failure = ""
 			l.take(answer.Steps)
 			continue
 		}
-		if p, ok := errors.AsType[*api.Problem](err); ok && p.Code == api.StaleProcess {
+		problem, refused := errors.AsType[*api.Problem](err)
+		if refused && problem.Code == api.StaleProcess {
 			return errors.New("another adapter has taken over")
+		}
+		// Agents up to release 0.5.0 refuse the field. Such an agent starts this adapter if the program has been
+		// replaced on disk, and the agent has not yet been restarted.
+		if refused && problem.Code == api.Invalid && ask.FreeBytes != nil {
+			sendsFreeBytes = false
+			continue
 		}
 		if ctx.Err() == nil && err.Error() != failure {
 			failure = err.Error()

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -30,12 +31,17 @@ type rig struct {
 	agent *supervise.Adapter
 	end   func() error // stops the loop, and returns its error
 
+	isOldAgent atomic.Bool // it refuses free_bytes, as release 0.5.0 does
+
 	mu     sync.Mutex
 	events []string
 	steps  []holder.Step
 }
 
 func (r *rig) Steps(ctx context.Context, _ string, ask api.AdapterRequest, _ ...client.CallOption) (*api.Steps, error) {
+	if r.isOldAgent.Load() && ask.FreeBytes != nil {
+		return nil, api.InvalidField("free_bytes", "free_bytes: unknown field")
+	}
 	return r.agent.Ask(ctx, &ask)
 }
 
@@ -321,4 +327,19 @@ func TestInvalidID(t *testing.T) {
 			t.Fatalf("%q: got %v; the directory exists: %t", ids, err, exists(dir))
 		}
 	}
+}
+
+// The agent must learn the free space without a copy. An agent that refuses the field must still get its steps done.
+func TestFreeBytesWithoutCopy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := start(t, t.TempDir())
+		if free, known := r.agent.FreeBytes(); !known || free == 0 {
+			t.Errorf("%d bytes are free, known: %v", free, known)
+		}
+		r.isOldAgent.Store(true)
+		r.do(holder.Step{Replica: holder.Replica{Chain: "c", ID: "1"}, Role: holder.RoleSealed})
+		if _, known := r.agent.FreeBytes(); known {
+			t.Error("the agent keeps a figure that the adapter no longer sends")
+		}
+	})
 }

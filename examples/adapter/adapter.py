@@ -191,10 +191,13 @@ def main() -> None:
     tls = ssl.create_default_context(cafile=os.environ.get("HOLDFAST_CACERT"))
     https = urllib.request.HTTPSHandler(context=tls)
     agent = urllib.request.build_opener(urllib.request.ProxyHandler({}), https)
+    DIR.mkdir(parents=True, exist_ok=True)
     copies = {f.parent.name: Copy(f.read_text(), f.parent.name) for f in DIR.glob("*/chain")}
     process = str(uuid.uuid4())
     while True:
-        body = json.dumps({"process": process, "copies": [c.state for c in copies.values()]})
+        states = [c.state for c in copies.values()]
+        free = shutil.disk_usage(DIR).free
+        body = json.dumps({"process": process, "copies": states, "free_bytes": free})
         try:
             with agent.open(urllib.request.Request(url, body.encode(), headers), timeout=2) as r:
                 steps = {step["id"]: step for step in json.load(r)["steps"]}

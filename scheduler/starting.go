@@ -34,6 +34,19 @@ func (r *ruling) helpsWithoutStartingChains() bool {
 	fill := func(node NodeID, more int64) float64 {
 		return float64(p.reservations.Load(node)-x.startingLoad[node]+more) / float64(p.view.Node(node).LoadCapacity)
 	}
+	// Keys that come and go make the workers differ by chance, and the starting ones show by how much. But a worker that
+	// came later is emptier because it had no chance to get the chain.
+	var noise int64
+	if !x.arrivedAfter(r.to, r.chain.ID) {
+		noise = x.startingLoad[r.from] + x.startingLoad[r.to]
+	}
 	_, starting := slices.BinarySearch(x.telemetry.Starting, r.chain.ID)
-	return !starting && fill(r.from, 0) > fill(r.to, p.view.WeightOn(r.chain, r.from))
+	return !starting && fill(r.from, -noise) > fill(r.to, p.view.WeightOn(r.chain, r.from))
+}
+
+// arrivedAfter reports whether a worker has joined since the chain got its present owner.
+func (x *poolProjection) arrivedAfter(worker NodeID, chain ChainID) bool {
+	w := x.clusterView.WorkerAt(worker)
+	owner := x.clusterView.Owner(chain)
+	return w != nil && !owner.Vacant() && w.Since > owner.Since
 }

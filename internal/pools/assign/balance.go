@@ -49,9 +49,19 @@ func (p *Pool) keeps(w *worker, k *class) float64 {
 	return (p.weigh(w.runs)-tolerance*w.runs.load)/w.size + p.surcharge(w, k)
 }
 
-// startingFill returns the part of a worker's fill that is due to starting chains. As far as both workers of a
-// hand-over have such chains, these cancel out: many broken or short ones would otherwise make each taker seem full.
+// startingFill returns the part of a worker's fill that is due to starting chains.
 func (p *Pool) startingFill(w *worker) float64 { return (p.weigh(w.owns) - p.weigh(w.runs)) / w.size }
+
+// discount returns how much of the taker's fill does not count against a hand-over. Usually all of it counts, which
+// keeps keys that come and go from moving lasting chains. But many broken chains would make each taker seem full. So
+// while several chains fail, the starting chains that both workers have cancel out, less what may be noise.
+func (p *Pool) discount(from, to *worker, now placement.Time) float64 {
+	if !p.outage.suspected(now) {
+		return 0
+	}
+	noise := tolerance * p.weigh(from.runs) / from.size
+	return max(min(p.startingFill(from), p.startingFill(to))-noise, 0)
+}
 
 // halted returns why no chain of the pool is handed over now, or "".
 func (p *Pool) halted(v *placement.View, now placement.Time) string {
@@ -82,20 +92,20 @@ func (p *Pool) Paused(v *placement.View, now placement.Time) string {
 }
 
 // cheaper returns the worker on which a chain has the lowest price, if that is lower than on its owner.
-func (p *Pool) cheaper(c *chain) (*worker, string) {
+func (p *Pool) cheaper(c *chain, now placement.Time) (*worker, string) {
 	to, price := p.emptiest(c, func(w *worker) bool { return !w.distrusted })
 	switch {
 	case to == nil:
 		return nil, whyNoTaker
-	case to == c.at || p.keeps(c.at, c.class)+min(p.startingFill(c.at), p.startingFill(to)) <= price*(1+rounding):
+	case to == c.at || p.keeps(c.at, c.class)+p.discount(c.at, to, now) <= price*(1+rounding):
 		return nil, whyEven
 	}
 	return to, whyDue
 }
 
 // taker returns the worker that should get a chain for balance, or why none should.
-func (p *Pool) taker(c *chain) (*worker, string) {
-	to, why := p.cheaper(c)
+func (p *Pool) taker(c *chain, now placement.Time) (*worker, string) {
+	to, why := p.cheaper(c, now)
 	if to == nil {
 		return nil, why
 	}
@@ -173,7 +183,7 @@ func (p *Pool) HandOvers(v *placement.View, now placement.Time, n int) []*fsm.Ha
 func (m *moves) balance(k *class) {
 	p := m.pool
 	for k.givers.Len() > 0 && m.mayBalance() {
-		c, to := p.nextMove(k)
+		c, to := p.nextMove(k, m.now)
 		if to == nil {
 			return
 		}
@@ -195,14 +205,14 @@ const giversTried = 16
 
 // nextMove returns the best hand-over of a class: from the worker that can spare most to the one that is least
 // full, of the heaviest chain that leaves the first no emptier than the second. to is nil if there is none.
-func (p *Pool) nextMove(k *class) (c chain, to *worker) {
+func (p *Pool) nextMove(k *class, now placement.Time) (c chain, to *worker) {
 	tries := 1
 	if len(k.groups) > 1 || len(k.groups[0].bySize) > 1 {
 		tries = giversTried
 	}
 	for id := range k.givers.Descend() {
 		c, _ = p.lightest(p.workers[id], k)
-		to, _ = p.taker(&c)
+		to, _ = p.taker(&c, now)
 		tries--
 		if to != nil || tries == 0 {
 			break
@@ -275,7 +285,7 @@ func (m *moves) spreadAtStart() {
 		}
 		c := p.index.chains[next[from][0]]
 		next[from] = next[from][1:]
-		to, _ := p.cheaper(&c)
+		to, _ := p.cheaper(&c, m.now)
 		if to == nil || to.probation || from.open >= p.budget()/2 {
 			return
 		}
@@ -375,7 +385,7 @@ func (p *Pool) whyStays(v *placement.View, o *placement.Owner, now placement.Tim
 	if why := p.Paused(v, now); why != "" {
 		return why
 	}
-	_, why := p.taker(&c)
+	_, why := p.taker(&c, now)
 	return why
 }
 

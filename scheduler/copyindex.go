@@ -4,7 +4,6 @@ import (
 	"math/bits"
 	"slices"
 
-	"github.com/holdfast-cluster/holdfast/internal/chainset"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -35,7 +34,6 @@ type similarCopies struct {
 
 	firstChain       *placement.Chain // the chain with the lowest id; nil = not looked up yet
 	firstFingerprint uint64           // the fingerprint of the first chain's copy
-	tieBreak         uint64           // orders groups of equal gain; changes with each move, so groups take turns
 }
 
 // demandKeys summarizes the resources that a copy uses. Similar copies have the same key, and only equal copies
@@ -75,7 +73,6 @@ func (g *similarCopies) sample(v *placement.View, node placement.NodeID) (c *pla
 		id := g.chains.Min()
 		g.firstChain = v.Chain(id)
 		_, g.firstFingerprint = demandKeys(v, g.firstChain, node)
-		g.tieBreak = mixHash(chainset.Hash(id), int64(g.chains.Len()))
 	}
 	return g.firstChain, g.fingerprintSum == g.firstFingerprint*uint64(g.chains.Len()) //nolint:gosec // a length
 }

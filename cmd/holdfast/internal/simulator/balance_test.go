@@ -400,3 +400,33 @@ chains: [{count: 100, desired: 2, spec: {prefer: [disk=ssd]}}, {name: d, count: 
 	}
 	settled(t, r, 0, 0.1)
 }
+
+// Without capacities, any copy evens out the load as well as another. A new node then gets its share of each table,
+// whatever the names and the sizes of the shards.
+func TestJoinMixesTablesOfAnySize(t *testing.T) {
+	for _, c := range []struct{ events, users string }{
+		{"10MiB", "20GiB"},
+		{"4GiB", "1GiB"},
+		{"1000MiB", "1050MiB"},
+		{"1500MiB", "1000MiB"},
+		{"10KiB", "1MiB"},
+	} {
+		t.Run(c.events+" and "+c.users, func(t *testing.T) {
+			r := play(t, fmt.Sprintf(`
+name: tables
+tick: 5s
+nodes: [{count: 1}]
+chains:
+  - {name: events, count: 32, desired: 1, size: {fixed: %s}}
+  - {name: users, count: 32, desired: 1, size: {fixed: %s}}
+events: [{at: 1m, add: {count: 1}}]`, c.events, c.users))
+			added := r.PerNode[1]
+			if added.Copies < 30 {
+				t.Fatalf("the new node has %d copies, want about 32", added.Copies)
+			}
+			if got := 100 * added.Groups["events"] / added.Copies; got < 40 || got > 60 {
+				t.Errorf("the new node has %v, want about as many of each table", added.Groups)
+			}
+		})
+	}
+}

@@ -78,6 +78,7 @@ func (t *tx) putScores(b *PutScores) Result {
 			table.Actor = t.op.Actor
 		}
 	}
+	t.notePushInFlows(old, table)
 	t.setScores(b.Source, table)
 	t.nextRevision()
 	if old == nil || old.Actor != table.Actor {
@@ -97,6 +98,7 @@ func (t *tx) renewScores(b *RenewScores) Result {
 	table := *old
 	table.Put = t.now
 	table.Expires = t.now.Add(b.TTL)
+	t.notePushInFlows(old, &table)
 	t.setScores(b.Source, &table)
 	t.nextRevision()
 	return Result{}

@@ -2,7 +2,9 @@ package fsm
 
 import (
 	"slices"
+	"strings"
 
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/internal/relief"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -21,6 +23,10 @@ type Flow struct {
 	Lost     int              `cbor:"5,keyasint,omitempty"`
 	Got      int              `cbor:"6,keyasint,omitempty"`
 	Had      int              `cbor:"7,keyasint,omitempty"` // the most chains that Node had just before losing one
+
+	// SameTable says that one pushed table has caused all these decisions, and has neither changed nor expired in
+	// between. Added in feature level 15.
+	SameTable bool `cbor:"8,keyasint,omitempty"`
 }
 
 // Flows returns the [Flow] counts that are still running at the given time. The caller may change the list.
@@ -41,7 +47,10 @@ func (t *tx) countScoreDrivenMove(d *placement.Decision) {
 				return new(Flow)
 			}
 			i = len(t.scoreFlows)
-			t.scoreFlows = append(t.scoreFlows, Flow{Node: node, Owners: owners, Since: t.now})
+			sameTable := t.level >= feature.SameTable && strings.HasPrefix(d.ScoredBy, relief.BySource)
+			t.scoreFlows = append(t.scoreFlows, Flow{Node: node, Owners: owners, Since: t.now, SameTable: sameTable})
+		} else if t.scoreFlows[i].ScoredBy != d.ScoredBy {
+			t.scoreFlows[i].SameTable = false
 		}
 		t.scoreFlows[i].ScoredBy = d.ScoredBy
 		return &t.scoreFlows[i]
@@ -51,4 +60,17 @@ func (t *tx) countScoreDrivenMove(d *placement.Decision) {
 	from.Lost++
 	from.Had = max(from.Had, relief.Chains(&v, d.From, owners))
 	flowOf(d.To).Got++
+}
+
+// notePushInFlows clears [Flow].SameTable for a source whose push changes the scores that count. old may be nil.
+func (t *tx) notePushInFlows(old, pushed *placement.ScoreTable) {
+	if old != nil && t.now < old.Expires && slices.Equal(old.Rows, pushed.Rows) {
+		return
+	}
+	t.scoreFlows = slices.Clone(t.scoreFlows)
+	for i, f := range t.scoreFlows {
+		if f.ScoredBy == relief.BySource+pushed.Source {
+			t.scoreFlows[i].SameTable = false
+		}
+	}
 }

@@ -254,3 +254,38 @@ func TestConstantTableIsNoSwing(t *testing.T) {
 		}
 	})
 }
+
+// While the only good node is drained, its chains go to low nodes, and a constant table then takes them back. That is
+// no swing, however often it happens. The same moves are one if the table has caused them.
+func TestDrainUnderConstantTableIsNoSwing(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		m := startMachines(t, nil)
+		must := func(_ any, err error) {
+			t.Helper()
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		swings := func() bool {
+			m.Advance(time.Minute)
+			status, err := m.Client().Status(t.Context())
+			must(status, err)
+			return slices.ContainsFunc(status.Findings, func(f api.Finding) bool { return f.Kind == "scores-swing" })
+		}
+		must(m.Client().PatchConfig(t.Context(), map[string]any{"cooldown": "5s", "return_ban_cooldowns": 0}))
+		m.pushLow(t, 2, 3, 4)
+		m.Advance(time.Minute)
+		must(m.Client().Drain(t.Context(), "n1", 0, ""))
+		m.Advance(time.Minute)
+		must(m.Client().Uncordon(t.Context(), "n1", ""))
+		m.pushLow(t, 2, 3, 4)
+		if swings() || len(m.on(1)) < 30 {
+			t.Errorf("a constant table is a swing, or has taken back only %d chains", len(m.on(1)))
+		}
+		m.pushLow(t, 1)
+		if !swings() {
+			t.Error("the opposite table is no swing")
+		}
+	})
+}

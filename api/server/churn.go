@@ -51,7 +51,7 @@ func flowsOf(v *fsm.View, now placement.Time) (out []findings.Flow) {
 	for _, f := range v.Flows(now) {
 		x := findings.Flow{
 			Place: "node " + string(f.Node), ScoredBy: f.ScoredBy, Lost: f.Lost, Got: f.Got, Had: f.Had,
-			Has: v.Usage(f.Node).Ready, Total: copies, Peers: nodes,
+			Has: v.Usage(f.Node).Ready, Total: copies, Peers: nodes, SameTable: f.SameTable,
 		}
 		switch w := v.WorkerAt(f.Node); {
 		case w != nil:

@@ -67,6 +67,7 @@ const (
 
 	HalfOwned = 15 // rounds of hand-overs grow only when a node has given up half of what it owned
 	DipScore  = 15 // a round remembers the score that caused it
+	SameTable = 15 // a flow knows whether the scores that caused it have changed
 
 	Latest = 15 // the highest level in this table
 )

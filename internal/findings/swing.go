@@ -21,7 +21,8 @@ type Flow struct {
 	Has, Total int // its chains now, and those of all its peers with it
 	Peers      int // the nodes, or the workers of its pool
 
-	Wanted bool // the pushed table still wants chains there
+	Wanted    bool // the pushed table still wants chains there
+	SameTable bool // the scores have not changed, so only a drain, a failover or the like can have brought chains back
 }
 
 // refilled reports whether scores have emptied the node, and then have flooded it or have emptied it again. A bad
@@ -43,7 +44,7 @@ func (f Flow) piled() bool {
 // swing finds scores that move chains back and forth, or pile them on one node. Without such scores, it looks for
 // other futile moves.
 func (r *report) swing() {
-	flows := r.Rebalancing.Flows
+	flows := slices.DeleteFunc(slices.Clone(r.Rebalancing.Flows), func(f Flow) bool { return f.SameTable })
 	var title, effect string
 	if i := slices.IndexFunc(flows, Flow.refilled); i >= 0 {
 		f := flows[i]

@@ -58,13 +58,12 @@ holdfast_chains_by_health * on (job, instance) group_left () (holdfast_leader ==
 
 The alert rules do so, too. They drop the label ` + "`instance`" + `, and use all nodes while there is no
 leader, so that an alert outlasts an election. ` + "`HoldfastAllNodesDown`" + ` fires if no node can be
-scraped. ` + "`holdfast_findings`" + ` counts the [findings](findings.md) of ` + "`holdfast status`" + `. Each kind of
-warning or critical finding has a rule of its own, or raises ` + "`HoldfastFinding`" + ` after 15 minutes.
+scraped. Each kind of warning or critical [finding](findings.md) has a rule of its own, or raises
+` + "`HoldfastFinding`" + ` after 15 minutes.
 
-The leader compares the servers' states about twice a minute, and tells every node the result
-([S28](../internals/rules.md#s28)). If they differ, ` + "`holdfast_replicas_differing`" + ` is above 0 on every node, and the
-alert ` + "`HoldfastReplicasDiffer`" + ` fires. ` + "`holdfast_state_differs`" + ` is 1 on the nodes that a majority
-contradicts. A node whose ` + "`holdfast_state_comparisons_total`" + ` stands still is not being checked.
+If the servers' [states differ](../internals/rules.md#s28), ` + "`holdfast_replicas_differing`" + ` is above 0
+on every node, and the alert ` + "`HoldfastReplicasDiffer`" + ` fires. A node whose
+` + "`holdfast_state_comparisons_total`" + ` stands still is not being checked.
 
 <!-- Generated from the code by make reference. Do not edit. -->
 

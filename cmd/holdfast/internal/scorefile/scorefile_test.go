@@ -194,6 +194,7 @@ func TestPlannedChains(t *testing.T) {
 		`{"Customer ID":"acme","node":"n1","score":0}`: "acme n1 0",
 		"customer,name,node,score\nacme,shop-1,n1,0":   "shop-1 n1 0",
 		"database,node,score\nPostgreSQL 16,n1,0":      "* n1 0",
+		"databases,node,score\n12,n1,0":                "* n1 0",
 		"db,node,score\nn1,n1,0":                       "* n1 0",
 		vector(`"node":"n1","customer":"acme"`, "0"):   "* n1 0",
 	} {
@@ -208,6 +209,7 @@ func TestPlannedChains(t *testing.T) {
 func TestFreeText(t *testing.T) {
 	for text, want := range map[string]string{
 		"name,node,score\ncpu load,n1,1\nfree mem,n1,1":     "* n1 1",
+		"name,node,score\nAcme Inc,n1,0\nBest Ltd,n1,0":     "Acme Inc n1 0, Best Ltd n1 0",
 		"name,node,score\nnew,n1,0\nno id!,n1,0":            "new n1 0, no id! n1 0",
 		"customer,node,score\nAcme Inc,n1,0\nBest Ltd,n1,0": "Acme Inc n1 0, Best Ltd n1 0",
 	} {

@@ -24,8 +24,8 @@ type Flow struct {
 	Got      int              `cbor:"6,keyasint,omitempty"`
 	Had      int              `cbor:"7,keyasint,omitempty"` // the most chains that Node had just before losing one
 
-	// SameTable says that one pushed table has caused all these decisions, and has neither changed nor expired in
-	// between. Added in feature level 15.
+	// SameTable says that pushed tables have caused all these decisions, and that none has changed or expired
+	// between its decision and the next one. Added in feature level 15.
 	SameTable bool `cbor:"8,keyasint,omitempty"`
 }
 
@@ -47,9 +47,10 @@ func (t *tx) countScoreDrivenMove(d *placement.Decision) {
 				return new(Flow)
 			}
 			i = len(t.scoreFlows)
-			sameTable := t.level >= feature.SameTable && strings.HasPrefix(d.ScoredBy, relief.BySource)
+			sameTable := t.level >= feature.SameTable
 			t.scoreFlows = append(t.scoreFlows, Flow{Node: node, Owners: owners, Since: t.now, SameTable: sameTable})
-		} else if t.scoreFlows[i].ScoredBy != d.ScoredBy {
+		}
+		if !strings.HasPrefix(d.ScoredBy, relief.BySource) { // a scorer's answers may change at any time
 			t.scoreFlows[i].SameTable = false
 		}
 		t.scoreFlows[i].ScoredBy = d.ScoredBy

@@ -255,8 +255,8 @@ func TestConstantTableIsNoSwing(t *testing.T) {
 	})
 }
 
-// While the only good node is drained, its chains go to low nodes, and a constant table then takes them back. That is
-// no swing, however often it happens. The same moves are one if the table has caused them.
+// While the only good node is drained, its chains go to low nodes, and constant tables then take them back. That is
+// no swing. The same moves are one if a table has caused them.
 func TestDrainUnderConstantTableIsNoSwing(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -278,6 +278,8 @@ func TestDrainUnderConstantTableIsNoSwing(t *testing.T) {
 		m.Advance(time.Minute)
 		must(m.Client().Drain(t.Context(), "n1", 0, ""))
 		m.Advance(time.Minute)
+		second := []api.ScoreRow{{Node: "n1", Score: 1}, {Node: "n2"}}
+		must(m.Client().PutScores(t.Context(), "cost", second, time.Hour))
 		must(m.Client().Uncordon(t.Context(), "n1", ""))
 		m.pushLow(t, 2, 3, 4)
 		if swings() || len(m.on(1)) < 30 {

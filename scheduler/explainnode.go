@@ -80,8 +80,13 @@ func (p *pass) lowScoreText(c *placement.Chain, node placement.NodeID) string {
 	if !p.isBelowFloor(c, score) {
 		return ""
 	}
-	return fmt.Sprintf("it scores %s for chain %s%s, and copies leave nodes below %v (score_floor)", formatScore(score),
-		c.ID, p.limitingText(c, node), floor)
+	effect := "copies leave"
+	pushed := p.pushedScores.For(c).Of(p.view.Node(node), c.Holder(node) != nil)
+	if pushed.Missing && pushed.Score == score {
+		effect = "new copies avoid" // a missing row evicts nothing
+	}
+	return fmt.Sprintf("it scores %s for chain %s%s, and %s nodes below %v (score_floor)", formatScore(score),
+		c.ID, p.limitingText(c, node), effect, floor)
 }
 
 // fewOwnedText explains why a node that owns few chains gets no hand-overs from nodes that own more, or returns "".

@@ -178,3 +178,18 @@ func TestPushedScoresAreShownAsPushed(t *testing.T) {
 		}
 	}
 }
+
+// A low row evicts copies, but a lost one only keeps new copies away. The explanation of the node says which it is.
+func TestExplainsLostRow(t *testing.T) {
+	t.Parallel()
+	f := newRingFleet(t, 1)
+	rows := rowsOf("*", 0.2, 0.9, 0.9, 0.9)
+	f.push(time.Hour, rows)
+	if text := f.explainNode("n1"); !strings.Contains(text, "copies leave") {
+		t.Errorf("with a low row: %s", text)
+	}
+	f.push(time.Hour, rows[1:])
+	if text := f.explainNode("n1"); strings.Contains(text, "copies leave") || !strings.Contains(text, "new copies") {
+		t.Errorf("with a lost row: %s", text)
+	}
+}

@@ -176,12 +176,13 @@ func (sources *sourceNodes) movableGroups(node placement.NodeID) []movableGroup 
 	return list
 }
 
-// sortGroups puts the groups that gain most first. Groups of equal gain take turns, whatever the size of their copies.
-// Preferring cheap moves would send a table of small shards to the new nodes as a whole, and leave most of the data on
-// the old ones.
+// sortGroups puts the groups that gain most first. Groups of equal gain take turns, except those of huge copies.
+// Always preferring cheap moves would send a table of small shards to the new nodes as a whole, and leave most of the
+// data on the old ones.
 func sortGroups(list []movableGroup, planned int) {
 	slices.SortFunc(list, func(a, b movableGroup) int {
-		return cmp.Or(cmp.Compare(b.gain, a.gain), cmp.Compare(a.firstChain.ID, b.firstChain.ID))
+		return cmp.Or(cmp.Compare(b.gain, a.gain), cmp.Compare(a.firstChain.StoredBytes(), b.firstChain.StoredBytes()),
+			cmp.Compare(a.firstChain.ID, b.firstChain.ID))
 	})
 	for len(list) > 0 {
 		n := 1
@@ -189,20 +190,46 @@ func sortGroups(list []movableGroup, planned int) {
 			n++
 		}
 		if n > 1 {
-			takeTurns(list[:n], planned)
+			takeTurns(withoutHuge(list[:n]), planned)
 		}
 		list = list[n:]
 	}
+}
+
+// A copy is huge if it has hugeBytesMin, and is hugeFactor times as large as five in six of the equally good copies.
+const (
+	hugeBytesMin = 1 << 30
+	hugeFactor   = 8
+)
+
+// withoutHuge cuts the groups of huge copies off a list that is sorted by size.
+func withoutHuge(groups []movableGroup) []movableGroup {
+	left := countCopiesOf(groups) * 5 / 6
+	var usualBytes int64
+	for i, g := range groups {
+		size := g.firstChain.StoredBytes()
+		if left > 0 {
+			usualBytes = size
+		} else if size >= hugeBytesMin && size/hugeFactor > usualBytes {
+			return groups[:i]
+		}
+		left -= g.chains.Len()
+	}
+	return groups
+}
+
+func countCopiesOf(groups []movableGroup) (copies int) {
+	for _, g := range groups {
+		copies += g.chains.Len()
+	}
+	return copies
 }
 
 // takeTurns rotates equally good groups, so that each comes first in proportion to its number of copies. It picks a
 // copy by Fibonacci hashing of a count that changes with each move, including those that the pass has only planned.
 // A hash of each group would not do: a group with a high hash would never move, and so would keep that hash.
 func takeTurns(groups []movableGroup, planned int) {
-	copies := 0
-	for _, g := range groups {
-		copies += g.chains.Len()
-	}
+	copies := countCopiesOf(groups)
 	turn := float64(copies-planned) / math.Phi
 	at := int((turn - math.Floor(turn)) * float64(copies))
 	for i, g := range groups {
@@ -242,9 +269,7 @@ func (sources *sourceNodes) movableCopies(node placement.NodeID) copySeq {
 func (sources *sourceNodes) countCopies() int {
 	n := 0
 	for _, node := range sources.nodes {
-		for _, x := range sources.movableGroups(node.id) {
-			n += x.chains.Len()
-		}
+		n += countCopiesOf(sources.movableGroups(node.id))
 	}
 	return n
 }

@@ -430,3 +430,18 @@ events: [{at: 1m, add: {count: 1}}]`, c.events, c.users))
 		})
 	}
 }
+
+// A few huge copies stay where they are, because small ones even out the load just as well.
+func TestJoinLeavesHugeCopies(t *testing.T) {
+	r := play(t, `
+name: huge
+tick: 5s
+nodes: [{count: 1}]
+chains:
+  - {name: huge, count: 6, desired: 1, size: {fixed: 100GiB}}
+  - {name: small, count: 80, desired: 1, size: {fixed: 100MiB}}
+events: [{at: 1m, add: {count: 1}}]`)
+	if added := r.PerNode[1]; added.Copies < 40 || added.Groups["huge"] > 0 {
+		t.Errorf("the new node has %v", added.Groups)
+	}
+}

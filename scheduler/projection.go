@@ -25,6 +25,7 @@ type poolProjection struct {
 
 	ownedBeforeArrival map[ChainID]bool // see findOwnedBeforeArrival
 	startingLoad       map[NodeID]int64 // by worker: the load of its chains in PoolFacts.Starting
+	startingLoadMax    int64            // the highest of these loads
 }
 
 // resourceChains is a synthetic resource that models the limit on a worker's number of chains.

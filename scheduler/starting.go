@@ -13,6 +13,7 @@ func (x *poolProjection) sumStartingLoad() {
 	for _, id := range x.telemetry.Starting {
 		if c, o := x.view.Chain(id), x.clusterView.Owner(id); c != nil && !o.Vacant() {
 			x.startingLoad[o.Node] += x.view.WeightOn(c, o.Node)
+			x.startingLoadMax = max(x.startingLoadMax, x.startingLoad[o.Node])
 		}
 	}
 }
@@ -22,11 +23,11 @@ func (x *poolProjection) sumStartingLoad() {
 // always pass.
 func (r *ruling) helpsWithoutStartingChains() bool {
 	p, x := r.p, r.p.pool
-	if x == nil || p.goals == nil || x.startingLoad[r.from] == 0 {
+	if x == nil || p.goals == nil || len(x.startingLoad) == 0 {
 		return true
 	}
 	if r.kind != evictingWorst {
-		return false
+		return x.startingLoad[r.from] == 0
 	}
 	if r.limitingComponent().Goal() != GoalLevel || r.scoredBy() != "" {
 		return true
@@ -35,10 +36,10 @@ func (r *ruling) helpsWithoutStartingChains() bool {
 		return float64(p.reservations.Load(node)-x.startingLoad[node]+more) / float64(p.view.Node(node).LoadCapacity)
 	}
 	// Keys that come and go make the workers differ by chance, and the starting ones show by how much. But a worker that
-	// came later is emptier because it had no chance to get the chain.
-	var noise int64
-	if !x.arrivedAfter(r.to, r.chain.ID) {
-		noise = x.startingLoad[r.from] + x.startingLoad[r.to]
+	// came later is emptier because it had no chance to get the chain. Then a quarter of the load is noise at most.
+	noise := 2 * x.startingLoadMax
+	if x.arrivedAfter(r.to, r.chain.ID) {
+		noise = min(noise, (p.reservations.Load(r.from)-x.startingLoad[r.from])/4)
 	}
 	_, starting := slices.BinarySearch(x.telemetry.Starting, r.chain.ID)
 	return !starting && fill(r.from, -noise) > fill(r.to, p.view.WeightOn(r.chain, r.from))

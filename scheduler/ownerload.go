@@ -74,7 +74,7 @@ type ownerBalancer struct {
 	view               *placement.View
 	countsChains       bool                         // no load is measured, so each chain weighs 1 on its owner
 	balancesUnmeasured bool                         // hand over the chains whose load is not measured
-	mayMissShares      bool                         // scores or load capacities may keep a node from owning its share
+	capacitiesDiffer   bool                         // set only with countsChains
 	openNodes          []placement.NodeID           // the nodes that may get chains
 	weightOn           map[placement.NodeID]float64 // the load of each open node
 	capacityOf         map[placement.NodeID]float64
@@ -122,7 +122,7 @@ func newOwnerBalancer(rules *pass, weight func(placement.NodeID) int64) *ownerBa
 // number of chains in proportion to its load capacity times its node weight.
 func (l *ownerBalancer) computeFairShares() {
 	capacity := ownerCapacities(l.view)
-	l.mayMissShares = len(capacity) > 0 || l.view.OwnerScore != nil
+	l.capacitiesDiffer = len(capacity) > 0
 	var chains, size float64
 	for _, id := range l.openNodes {
 		n := l.view.Node(id)
@@ -241,7 +241,8 @@ func (l *ownerBalancer) hasSpareCapacity(x *ownedChain, node NodeID) bool {
 	}
 	share, band := l.fairShare(node)
 	owned := l.weightOn[node] + x.weight
-	return owned <= share+band/2 || (l.mayMissShares && owned <= from*l.capacityOf[node]-band)
+	mayMissShares := l.capacitiesDiffer || l.view.OwnerScore != nil
+	return owned <= share+band/2 || (mayMissShares && owned <= from*l.capacityOf[node]-band)
 }
 
 // leastLoad returns the load of the least loaded node.
@@ -277,19 +278,22 @@ func (l *ownerBalancer) isUnderloaded(node NodeID) bool {
 	return share-l.weightOn[node] > band
 }
 
-// To detect recent moves, underloadedByMoves samples movedSampleSize chains of a node. A move is recent for
+// To detect recent moves, starvedNodes samples movedSampleSize chains of a node. A move is recent for
 // recentMoveWindow plus owner_cooldown.
 const (
 	movedSampleSize  = 32
 	recentMoveWindow = 2 * time.Minute
 )
 
-// underloadedByMoves returns the nodes that recent moves of copies have left with clearly less than their share.
+// starvedNodes returns the nodes that recent moves of copies have left with clearly less than their share.
 //
 // In a scale-out, n1 first hands over all but its share of 4 chains. Then two of those copies move away, and n2 and n3
 // become their owners. With 5 chains each they are not overloaded, so n1 would stay at 2. Without recent moves, such a
 // spread is left alone: a settled cluster stays settled.
-func (l *ownerBalancer) underloadedByMoves() map[NodeID]bool {
+//
+// If load capacities differ, every underloaded node counts. The whole share of a small node may be within the
+// tolerance of the large ones, so it would own nothing after a restart.
+func (l *ownerBalancer) starvedNodes() map[NodeID]bool {
 	if !l.countsChains || l.view.OpenMoves.Balance > 0 {
 		return nil
 	}
@@ -297,6 +301,10 @@ func (l *ownerBalancer) underloadedByMoves() map[NodeID]bool {
 	window := recentMoveWindow + l.view.Config.OwnerCooldown
 	for _, node := range l.openNodes {
 		if !l.isUnderloaded(node) || l.isUnfitToOwn(l.view.Node(node)) {
+			continue
+		}
+		if l.capacitiesDiffer {
+			starved[node] = true
 			continue
 		}
 		seen := 0
@@ -390,7 +398,7 @@ func (p *ownerPass) planHandOvers(l *ownerBalancer) {
 	slices.SortStableFunc(nodes, func(a, b placement.NodeID) int {
 		return cmp.Compare(l.relativeLoad(b), l.relativeLoad(a))
 	})
-	starved := l.underloadedByMoves()
+	starved := l.starvedNodes()
 	begun := l.countOpenHandOvers(len(starved) > 0)
 	for _, node := range nodes {
 		left := handOversMax - begun[node]

@@ -331,6 +331,25 @@ func TestOwnersFollowLoadCapacities(t *testing.T) {
 	f.owns(0, 15, 15)
 }
 
+// O12: a small node that returns gets its share, although that is within the tolerance of the large nodes.
+func TestSmallNodeOwnsItsShare(t *testing.T) {
+	f := newFleet(t, 0)
+	f.join("n1", "yes", func(a *fsm.Announce) { a.LoadCapacity = 1000 })
+	f.join("n2", "yes", func(a *fsm.Announce) { a.LoadCapacity = 8000 })
+	f.join("n3", "yes", func(a *fsm.Announce) { a.LoadCapacity = 8000 })
+	f.silent["n1"] = true
+	f.create(placement.Spec{}, "a", 85, "n1", "n2", "n3")
+	f.settle()
+	f.silent["n1"] = false
+	f.Clock = f.Clock.Add(time.Hour)
+	f.settle()
+	f.owns(0, 4, 40, 41) // its share is 5, with a tolerance of one chain
+	f.Clock = f.Clock.Add(time.Hour)
+	if n := f.settle(); n > 0 {
+		t.Errorf("%d more hand-overs", n)
+	}
+}
+
 // A node that returns gets owners of each table, and open hand-overs are not requested a second time.
 func TestHandOversIgnoreNames(t *testing.T) {
 	f := newFleet(t, 2)

@@ -14,9 +14,19 @@ import (
 	"github.com/holdfast-cluster/holdfast/api/client"
 )
 
-// files stores twelve files of 0.2 to 1 MB with three copies each.
+// files stores twelve files of 0.2 to 1 MB with three copies each, spread over all nodes. A node is ready up to a
+// second before it has reported its inventory, and would get none of the files in that time.
 func (m *machines) files() []file {
 	m.t.Helper()
+	for _, i := range m.all() {
+		m.eventually(time.Minute, nodeID(i)+" takes copies", func() error {
+			node, err := m.any().ExplainNode(m.t.Context(), nodeID(i))
+			if err == nil && !node.Open {
+				err = fmt.Errorf("it is closed: %s", node.Text)
+			}
+			return err
+		})
+	}
 	var list []file
 	for i := range 12 {
 		f := newFile(fmt.Sprintf("file-%02d", i), 200_000+i*72_727, uint64(i+1))

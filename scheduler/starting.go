@@ -2,7 +2,7 @@ package scheduler
 
 import "slices"
 
-const startingText = "its owner is busier only because of chains that have just been started, and may yet fail or end"
+const startingText = "workers may differ only because of chains that have just been started, and may yet fail or end"
 
 // sumStartingLoad adds up, for each worker, the load of the chains that may yet fail to start.
 func (x *poolProjection) sumStartingLoad() {

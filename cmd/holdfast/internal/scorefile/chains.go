@@ -117,8 +117,8 @@ func (c *column) numbersRows() bool {
 	return true
 }
 
-// isComment reports whether c has a name such as name, and only free text, such as "cpu load". Beside a low score,
-// such a text is rather a misspelt chain, and that score must not spread to all chains.
+// isComment reports whether c has a vague heading and only free text, such as "cpu load". Beside a low score,
+// the text may be a misspelt chain, and that score must not spread to all chains.
 func (c *column) isComment() bool {
 	isLow := func(x cell) bool {
 		score, _ := parseScore(x.record.score) // a bad score is refused later
@@ -127,9 +127,9 @@ func (c *column) isComment() bool {
 	return c.match == chainlist.Vague && !c.hasValidChain() && !slices.ContainsFunc(c.cells, isLow)
 }
 
-// mayDescribeNodes reports whether c could be something else than a list of chains that do not exist yet. A machine
-// has a project or an account, and Prometheus may put any label on all series. But nobody writes a column such as
-// database beside a score that is meant for all databases.
+// mayDescribeNodes reports whether c could be something other than a list of chains that do not exist yet. A machine
+// has a project or an account, and Prometheus may put any label on all series. But a column such as database
+// rarely stands beside a score that is meant for all databases.
 func (c *column) mayDescribeNodes() bool {
 	isWork := slices.Contains([]string{"bucket", "consumer", "customer", "database", "db"}, chainlist.NounOf(c.name))
 	mayCount := strings.HasSuffix(strings.ToLower(c.name), "s") // the databases of each node

@@ -164,3 +164,33 @@ func TestVotersMoveToAnotherZone(t *testing.T) {
 		}
 	}
 }
+
+// S16: the zone with most of the votes is stopped node by node. The rest survives a crash right afterwards.
+func TestCrashAfterZoneHasStopped(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := testcluster.Start(t, testcluster.Options{Nodes: 8, Zones: strings.Fields("a b a b a b a b")})
+		c.Advance(20 * time.Second)
+		for _, i := range []int{1, 3, 5, 7} {
+			c.Stop(i)
+			c.Advance(2 * time.Second)
+		}
+		c.Kill(c.WaitLeader())
+		if _, err := c.Client().PatchConfig(t.Context(), map[string]any{"cooldown": "1m"}); err != nil {
+			t.Fatal(err)
+		}
+	})
+}
+
+// S16: two voters of one zone restart together. The quorum needs no hand-over, so their zone keeps its majority.
+func TestTwoVotersOfZoneRestart(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := testcluster.Start(t, testcluster.Options{Nodes: 6, Zones: strings.Fields("a b a b a b")})
+		c.Advance(20 * time.Second)
+		want := voting(c)
+		restartTogether(c, 2*time.Second, 1, 3)
+		c.Advance(15 * time.Second)
+		wantVoting(t, c, want...)
+	})
+}

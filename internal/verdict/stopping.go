@@ -72,8 +72,37 @@ func (k *Voters) HandOver(
 		changes = []voters.Change{change}
 	case change.Action == voters.Promote && !leads && count%2 == 1:
 		changes = []voters.Change{change, {Action: voters.Demote, ID: instance, Reason: reason}}
+		if !keepZones {
+			changes = append(changes, replaceStopped(view, input, at, change.ID)...)
+		}
 	}
 	return changes, wait || count%2 == 0 // with an even number of voters, another change is under way
+}
+
+// replaceStopped returns the changes that follow once the server at that index has given its vote to successor, to save
+// the quorum. They replace the voters of its zone that are down already. Those kept their votes for the sake of
+// the zones, which no longer count, and one crash would end the quorum before they are found dead.
+func replaceStopped(view *fsm.View, input voters.Input, at int, successor string) []voters.Change {
+	servers := slices.Clone(input.Servers)
+	input.Servers = servers
+	servers[at].Voter = false
+	servers[slices.IndexFunc(servers, func(s voters.Server) bool { return s.ID == successor })].Voter = true
+
+	nodes := nodesByInstance(view)
+	next := slices.IndexFunc(servers, func(s voters.Server) bool {
+		isDown := (!s.Healthy || s.Away) && s.ID != input.Leader
+		return s.Voter && isDown && s.Zone == servers[at].Zone && nodes[s.ID] != nil && !nodes[s.ID].Absent()
+	})
+	if next < 0 {
+		return nil
+	}
+	servers[next].Unfit = "it has stopped"
+	promotion, _ := voters.Plan(input)
+	if promotion.Action != voters.Promote {
+		return nil
+	}
+	demotion := voters.Change{Action: voters.Demote, ID: servers[next].ID, Reason: servers[next].Unfit}
+	return append([]voters.Change{promotion, demotion}, replaceStopped(view, input, next, promotion.ID)...)
 }
 
 // strandsServers reports whether the stop of an instance would leave three or more servers running without a quorum.

@@ -32,3 +32,27 @@ func TestMovesIgnoreNames(t *testing.T) {
 		}
 	}
 }
+
+// Each node has one shard of each of two tables, and gives up one. They do not all choose the same table.
+func TestMovesOfFewCopiesIgnoreNames(t *testing.T) {
+	t.Parallel()
+	const old = 16
+	f := newScoredFleet(t, old)
+	node := func(i int) placement.NodeID { return placement.NodeID(fmt.Sprint("n", i+1)) }
+	for i := range old {
+		f.create(placement.Spec{}, fmt.Sprint("events", i), 1, node(i))
+		f.create(placement.Spec{}, fmt.Sprint("users", i), 1, node(i))
+		f.join(node(old+i), "yes")
+	}
+	f.run(10 * time.Minute)
+	moved := map[bool]int{}
+	for i := range old {
+		f.Machine.View().ChainsOn(node(old+i), func(c *placement.Chain, _ *placement.Holder) bool {
+			moved[c.ID < "users"]++
+			return true
+		})
+	}
+	if events, users := moved[true], moved[false]; min(events, users) < old/4 {
+		t.Errorf("the new nodes have %d shards of events, and %d of users", events, users)
+	}
+}

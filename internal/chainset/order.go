@@ -1,7 +1,9 @@
 package chainset
 
 import (
+	"cmp"
 	"math"
+	"slices"
 
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -17,9 +19,13 @@ func Hash(id placement.ChainID) uint64 {
 	return hash * 0x9e3779b97f4a7c15
 }
 
-// Scatter calls visit for each chain, until visit returns false. It serves the purpose of [Hash] without sorting the
-// set: it applies Fibonacci hashing to the positions, so the first chains come evenly from the whole range of ids. The
-// start depends on the length in such a way that the sequence continues once those chains have been deleted.
+// fewChains is the size below which [Set.Scatter] sorts by [Hash]. If each node has one shard of each of two tables,
+// positions would make all nodes choose the same table.
+const fewChains = 8
+
+// Scatter calls visit for each chain, until visit returns false. It serves the purpose of [Hash] without sorting a
+// large set: it applies Fibonacci hashing to the positions, so the first chains come evenly from the range of ids.
+// The start depends on the length in such a way that the sequence continues once those chains have been deleted.
 //
 //go:noinline
 func (s *Set) Scatter(visit func(placement.ChainID) bool) {
@@ -28,6 +34,12 @@ func (s *Set) Scatter(visit func(placement.ChainID) bool) {
 		return
 	}
 	n := t.Len()
+	if n > 1 && n < fewChains {
+		ids := t.Keys()
+		slices.SortFunc(ids, func(a, b placement.ChainID) int { return cmp.Compare(Hash(a), Hash(b)) })
+		slices.Values(ids)(visit)
+		return
+	}
 	whole, fraction := math.Modf(float64(n) / math.Phi)
 	step := int(whole)
 	for gcd(step, n) > 1 { // such a step would miss some chains

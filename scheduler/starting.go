@@ -45,9 +45,10 @@ func (r *ruling) helpsWithoutStartingChains() bool {
 	return !starting && fill(r.from, -noise) > fill(r.to, p.view.WeightOn(r.chain, r.from))
 }
 
-// arrivedAfter reports whether a worker has joined since the chain got its present owner.
+// arrivedAfter reports whether a worker has joined since the chain got its present owner. A recent uncordon counts too,
+// for all workers, since the state does not say which one it was.
 func (x *poolProjection) arrivedAfter(worker NodeID, chain ChainID) bool {
 	w := x.clusterView.WorkerAt(worker)
 	owner := x.clusterView.Owner(chain)
-	return w != nil && !owner.Vacant() && w.Since > owner.Since
+	return w != nil && !owner.Vacant() && max(w.Since, x.telemetry.Arrived) > owner.Since
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/scheduler"
@@ -24,5 +25,20 @@ func TestW16ExplainsStartingChains(t *testing.T) {
 	}
 	if moves := p.evict(); len(moves) > 0 {
 		t.Errorf("%d chains move", len(moves))
+	}
+}
+
+// W16: many starting chains make a difference of workers look like chance, but not after a worker has returned.
+func TestW16UncordonBesideStartingChains(t *testing.T) {
+	for _, hasReturned := range []bool{false, true} {
+		p := newScoredPool(t, 9, scorer.New(), named("a", "b")...)
+		p.facts.Starting = []placement.ChainID{"p-6", "p-7", "p-8"}
+		p.Clock = p.Clock.Add(time.Minute)
+		if hasReturned {
+			p.facts.Arrived = p.Clock
+		}
+		if moves := p.evict(); (len(moves) > 0) != hasReturned {
+			t.Errorf("a worker has returned: %v; %d chains move", hasReturned, len(moves))
+		}
 	}
 }

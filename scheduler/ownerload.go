@@ -272,6 +272,12 @@ func (l *ownerBalancer) hasShedEnough(node NodeID) bool {
 	return l.relativeLoad(node) <= (1+ownerLoadBand/2)*l.meanLoad
 }
 
+// canSpareChain reports whether the node may give a chain to a starved one. The share of a small node may be spread
+// over many large ones, none of which is a whole chain above its own.
+func (l *ownerBalancer) canSpareChain(node NodeID) bool {
+	return !l.hasShedEnough(node) || (l.capacitiesDiffer && l.relativeLoad(node) > l.meanLoad)
+}
+
 // isUnderloaded reports whether the node owns clearly fewer chains than its fair share.
 func (l *ownerBalancer) isUnderloaded(node NodeID) bool {
 	share, band := l.fairShare(node)
@@ -285,7 +291,7 @@ const (
 	recentMoveWindow = 2 * time.Minute
 )
 
-// starvedNodes returns the nodes that recent moves of copies have left with clearly less than their share.
+// starvedNodes returns the underloaded nodes that get chains although no node is overloaded.
 //
 // In a scale-out, n1 first hands over all but its share of 4 chains. Then two of those copies move away, and n2 and n3
 // become their owners. With 5 chains each they are not overloaded, so n1 would stay at 2. Without recent moves, such a
@@ -404,7 +410,7 @@ func (p *ownerPass) planHandOvers(l *ownerBalancer) {
 		left := handOversMax - begun[node]
 		goesOn := begun[node] > 0 && !l.hasShedEnough(node)
 		sheds := goesOn || l.isOverloaded(node)
-		canSpare := len(starved) > 0 && !l.hasShedEnough(node)
+		canSpare := len(starved) > 0 && l.canSpareChain(node)
 		if left <= 0 || (!sheds && !canSpare) {
 			continue
 		}

@@ -350,6 +350,27 @@ func TestSmallNodeOwnsItsShare(t *testing.T) {
 	}
 }
 
+// O12: a small node that returns also gets chains if no large node is a whole chain above its share.
+func TestSmallNodeBesideManyLargeOnes(t *testing.T) {
+	f := newFleet(t, 0)
+	f.join("n1", "yes", func(a *fsm.Announce) { a.LoadCapacity = 1000 })
+	nodes := []placement.NodeID{"n1", "n2", "n3", "n4", "n5"}
+	for _, id := range nodes[1:] {
+		f.join(id, "yes", func(a *fsm.Announce) { a.LoadCapacity = 4000 })
+	}
+	f.silent["n1"] = true
+	f.create(placement.Spec{}, "a", 48, nodes...)
+	f.settle()
+	f.silent["n1"] = false
+	for _, want := range []int{2, 0} { // its share is 2.8
+		f.Clock = f.Clock.Add(time.Hour)
+		if n := f.settle(); n != want {
+			t.Errorf("%d hand-overs, want %d", n, want)
+		}
+	}
+	f.owns(0, 2, 11, 11, 12, 12)
+}
+
 // A node that returns gets owners of each table, and open hand-overs are not requested a second time.
 func TestHandOversIgnoreNames(t *testing.T) {
 	f := newFleet(t, 2)

@@ -43,7 +43,7 @@ FILE, or - for standard input, is CSV with a header, JSON, or the answer of a Pr
 query. The columns are node or zone, score, and optionally chain: an id, a label as KEY=VALUE, or *.
 An id beats a label, which beats *; then a node beats a zone. If a row is wrong, nothing changes.
 
-The column or label chain may also be called tenant or shard. One such as id, name or customer
+The column or label chain may also be called tenant or shard. One such as id, name or project
 counts only if it names an existing chain, tells the rows of one node apart, or repeats a chain of
 the source's last table. Without such a column, the rows count for all chains. A series that names
 no node is left out, with a warning.

@@ -64,7 +64,8 @@ func (r *ruling) roundAfterMove() (placement.Relief, bool) {
 func (r *ruling) nextRoundAt() placement.Time {
 	last := r.p.reservations.plannedNode(r.from).Relief
 	showsEffect := r.score > last.Score
-	if showsEffect || r.score < r.floor-r.gap {
+	sinks := r.score < last.Score-r.gap/20 // by more than noise
+	if showsEffect || sinks || r.score < r.floor-r.gap {
 		return relief.WaitsUntil(last)
 	}
 	return relief.DipWaitsUntil(last)

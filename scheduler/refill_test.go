@@ -94,6 +94,37 @@ func TestS36SlightDip(t *testing.T) {
 	}
 }
 
+// A slightly low score that keeps sinking does not wait for an effect.
+func TestS36SinkingScore(t *testing.T) {
+	t.Parallel()
+	f := newRingFleet(t, 1)
+	for minute := range 12 {
+		f.push(time.Hour, rowsOf("*", 0.48-0.015*float64(minute), 0.9, 0.9, 0.9))
+		f.run(time.Minute)
+	}
+	if held := f.copiesOn("n1"); held > 15 {
+		t.Errorf("after five rounds, n1 holds %d of 20 chains", held)
+	}
+}
+
+// A node that has given up a few chains gets them back after its rest if its score shows that it has room for them.
+func TestS36RefillAfterShortDip(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		recovered, others float64
+		refilled          bool
+	}{{0.95, 0.9, true}, {0.9, 1, true}, {0.8, 0.6, true}, {0.75, 0.9, false}} {
+		f := newRingFleet(t, 1)
+		f.push(time.Hour, rowsOf("*", 0.2, c.others, c.others, c.others))
+		f.minutesUntil(func() bool { return f.copiesOn("n1") <= 17 })
+		f.push(time.Hour, rowsOf("*", c.recovered, c.others, c.others, c.others))
+		f.run(45 * time.Minute)
+		if held := f.copiesOn("n1"); (held >= 19) != c.refilled {
+			t.Errorf("%+v: n1 holds %d chains", c, held)
+		}
+	}
+}
+
 // A node that has lost a third of its chains to a passing fault gets them back after its rest.
 func TestS36RefillAfterPassingFault(t *testing.T) {
 	t.Parallel()

@@ -50,12 +50,14 @@ func (r Refill) Hold(v *placement.View) (Hold, placement.Time) {
 
 // unevenUntil returns until when the move would undo a round, or Never. If n1 was cured by giving two chains to n2,
 // then its chains are heavier, and equal numbers would make it low again. But a node that had to give up over a fifth
-// of its chains had another trouble, and is refilled fully. And measured loads know more than a count.
+// of its chains had another trouble, and is refilled fully. So is one whose score shows that it has room to spare. And
+// measured loads know more than a count.
 func (r Refill) unevenUntil(v *placement.View) placement.Time {
 	given, recovers := r.To.Relief, Recovers(v, r.To)
 	gaveMany := recovers && given.Number > 1 && 5*given.Number*given.Size > given.Base
+	hasRoom := recovers && r.ToScore >= min(r.Floor+2*r.Gap, r.FromScore+r.Gap, placement.ScoreOne)
 	switch {
-	case v.Loads.Chains != nil || gaveMany:
+	case v.Loads.Chains != nil || gaveMany || hasRoom:
 	case recovers && r.Fill >= 0.8: // the round explains no larger lack, as after a restart
 		return given.At.Add(Memory)
 	case r.From.Intake.At > r.From.OperatorChangedAt && r.Fill >= 0.9:

@@ -14,6 +14,8 @@ func TestRoundExplainsOnlySmallLack(t *testing.T) {
 	cured := &placement.Node{Relief: placement.Relief{At: 1, Number: 1, Size: 1, Base: 20, ScoredBy: ByScorer + "heat"}}
 	for fill, held := range map[float64]bool{0.95: true, 0.6: false} {
 		r := Refill{From: new(placement.Node), To: cured, Fill: fill}
+		r.FromScore, r.ToScore = 900_000, 800_000
+		r.Floor, r.Gap = 500_000, 200_000
 		if until := r.unevenUntil(v); (until != placement.Never) != held {
 			t.Errorf("at %v of the mean, the node is held until %v", fill, until)
 		}

@@ -168,18 +168,23 @@ func TestVotersMoveToAnotherZone(t *testing.T) {
 // S16: the zone with most of the votes is stopped node by node. The rest survives a crash right afterwards.
 func TestCrashAfterZoneHasStopped(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		c := testcluster.Start(t, testcluster.Options{Nodes: 8, Zones: strings.Fields("a b a b a b a b")})
-		c.Advance(20 * time.Second)
-		for _, i := range []int{1, 3, 5, 7} {
-			c.Stop(i)
-			c.Advance(2 * time.Second)
-		}
-		c.Kill(c.WaitLeader())
-		if _, err := c.Client().PatchConfig(t.Context(), map[string]any{"cooldown": "1m"}); err != nil {
-			t.Fatal(err)
-		}
-	})
+	for _, order := range [][]int{{1, 3, 5, 7}, {5, 3, 7, 1}} {
+		synctest.Test(t, func(t *testing.T) {
+			c := testcluster.Start(t, testcluster.Options{Nodes: 8, Zones: strings.Fields("a b a b a b a b")})
+			c.Advance(20 * time.Second)
+			for i := 1; i < 8; i++ {
+				c.Delay(i, 8, 10*time.Millisecond) // a new leader hears of this standby last
+			}
+			for _, i := range order {
+				c.Stop(i)
+				c.Advance(2 * time.Second)
+			}
+			c.Kill(c.WaitLeader())
+			if _, err := c.Client().PatchConfig(t.Context(), map[string]any{"cooldown": "1m"}); err != nil {
+				t.Fatalf("after the stops of %v: %v", order, err)
+			}
+		})
+	}
 }
 
 // S16: two voters of one zone restart together. The quorum needs no hand-over, so their zone keeps its majority.

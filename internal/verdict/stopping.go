@@ -28,16 +28,21 @@ func (k *Voters) HandOver(
 	view *fsm.View, servers []Server, instance string, now placement.Time,
 ) (changes []voters.Change, wait bool) {
 	input := k.planInput(view, servers, now)
+	for i, s := range input.Servers {
+		// A standby that has just started is better than a voter that is about to be gone.
+		input.Servers[i].StableFor = max(s.StableFor, stabilization)
+	}
 	node := nodesByInstance(view)[instance]
 	at := slices.Index(servers, Server{Instance: instance, Votes: true})
+	if at < 0 && node != nil && node.Incarnation == k.savedQuorum {
+		return replaceStopped(view, input, node.Zone)
+	}
 	if at < 0 || node == nil || node.Absent() { // a voter in maintenance keeps its vote
 		return nil, false
 	}
 	count := 0
 	byZone := map[string]int{}
-	for i, s := range input.Servers {
-		// A standby that has just started is better than a voter that is about to be gone.
-		input.Servers[i].StableFor = max(s.StableFor, stabilization)
+	for _, s := range input.Servers {
 		if s.Voter {
 			count++
 			byZone[s.Zone]++
@@ -73,36 +78,33 @@ func (k *Voters) HandOver(
 	case change.Action == voters.Promote && !leads && count%2 == 1:
 		changes = []voters.Change{change, {Action: voters.Demote, ID: instance, Reason: reason}}
 		if !keepZones {
-			changes = append(changes, replaceStopped(view, input, at, change.ID)...)
+			k.savedQuorum = node.Incarnation
 		}
 	}
 	return changes, wait || count%2 == 0 // with an even number of voters, another change is under way
 }
 
-// replaceStopped returns the changes that follow once the server at that index has given its vote to successor, to save
-// the quorum. They replace the voters of its zone that are down already. Those kept their votes for the sake of
-// the zones, which no longer count, and one crash would end the quorum before they are found dead.
-func replaceStopped(view *fsm.View, input voters.Input, at int, successor string) []voters.Change {
-	servers := slices.Clone(input.Servers)
-	input.Servers = servers
-	servers[at].Voter = false
-	servers[slices.IndexFunc(servers, func(s voters.Server) bool { return s.ID == successor })].Voter = true
-
+// replaceStopped continues a hand-over that has saved the quorum. It replaces one more voter of the zone that is down
+// already. That voter kept its vote for the sake of the zones, which no longer count, and one crash would end the
+// quorum before it is found dead. The results are those of [Voters.HandOver].
+func replaceStopped(view *fsm.View, input voters.Input, zone string) (changes []voters.Change, wait bool) {
 	nodes := nodesByInstance(view)
-	next := slices.IndexFunc(servers, func(s voters.Server) bool {
+	at := slices.IndexFunc(input.Servers, func(s voters.Server) bool {
 		isDown := (!s.Healthy || s.Away) && s.ID != input.Leader
-		return s.Voter && isDown && s.Zone == servers[at].Zone && nodes[s.ID] != nil && !nodes[s.ID].Absent()
+		return s.Voter && isDown && s.Zone == zone && nodes[s.ID] != nil && !nodes[s.ID].Absent()
 	})
-	if next < 0 {
-		return nil
+	hasStandby := slices.ContainsFunc(input.Servers, func(s voters.Server) bool {
+		return !s.Voter && s.Healthy && !s.Away && s.Unfit == ""
+	})
+	if at < 0 || !hasStandby {
+		return nil, false
 	}
-	servers[next].Unfit = "it has stopped"
-	promotion, _ := voters.Plan(input)
-	if promotion.Action != voters.Promote {
-		return nil
+	stopped := &input.Servers[at]
+	stopped.Unfit = "it has stopped"
+	if change, _ := voters.Plan(input); change.Action == voters.Promote && countVoters(input.Servers)%2 == 1 {
+		changes = []voters.Change{change, {Action: voters.Demote, ID: stopped.ID, Reason: stopped.Unfit}}
 	}
-	demotion := voters.Change{Action: voters.Demote, ID: servers[next].ID, Reason: servers[next].Unfit}
-	return append([]voters.Change{promotion, demotion}, replaceStopped(view, input, next, promotion.ID)...)
+	return changes, true // a new leader may not have probed the standby yet
 }
 
 // strandsServers reports whether the stop of an instance would leave three or more servers running without a quorum.

@@ -35,6 +35,8 @@ type Voters struct {
 	unknown    map[string]placement.Time                // servers unknown to the state, by instance, with the time since when
 	passedOver map[string]placement.Time                // by instance: until when
 	stopping   map[placement.Incarnation]placement.Time // by process: until when
+
+	savedQuorum placement.Incarnation // the last process that has handed over its vote regardless of zones
 }
 
 // NewVoters returns the rules of a term that the instance leads. founders is how many servers bootstrapped the

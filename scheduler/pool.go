@@ -12,8 +12,8 @@ type PoolFacts struct {
 	Silent map[placement.Incarnation]bool // workers that have not renewed their lease lately
 	Paused string                         // why the pool's rebalancing is paused, or ""
 
-	// Arrived is when the newest worker joined. It is Never if that was longer ago than the cooldown, or if a worker
-	// has left recently. Uneven says that, after such an arrival, some worker is far from its fair share
+	// Arrived is when a worker last joined or was uncordoned. It is Never if that was longer ago than the cooldown, or if
+	// a worker has left recently. Uneven says that, after such an arrival, some worker is far from its fair share
 	// (docs/internals/rules.md#w7).
 	Arrived placement.Time
 	Uneven  bool

@@ -45,8 +45,8 @@ func (r *ruling) helpsWithoutStartingChains() bool {
 	return !starting && fill(r.from, -noise) > fill(r.to, p.view.WeightOn(r.chain, r.from))
 }
 
-// arrivedAfter reports whether a worker has joined since the chain got its present owner. A recent uncordon counts too,
-// for all workers, since the state does not say which one it was.
+// arrivedAfter reports whether a worker has joined since the chain got its present owner. A recent arrival of any
+// worker counts too, because the state does not say when a worker was uncordoned.
 func (x *poolProjection) arrivedAfter(worker NodeID, chain ChainID) bool {
 	w := x.clusterView.WorkerAt(worker)
 	owner := x.clusterView.Owner(chain)

@@ -278,8 +278,9 @@ func superseded(task placement.Task, c Copy) bool {
 }
 
 // forgottenBy reports whether c is an earlier content of a chain that has none now. The state has to decide about it.
+// Its epoch may be the higher one, if a cluster that has lost its logs made it.
 func (c Copy) forgottenBy(task *placement.Task) bool {
-	return task.Phase == placement.Ready && task.Content == nil && c.SHA256 != "" && c.Epoch < task.Epoch
+	return task.Phase == placement.Ready && task.Content == nil && c.SHA256 != "" && c.Epoch != task.Epoch
 }
 
 // copiesOf returns the copies of one chain. sorted is sorted by chain.

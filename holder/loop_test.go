@@ -384,6 +384,18 @@ func TestLoopContentBesideEmptyCopy(t *testing.T) {
 	})
 }
 
+// S30: so is a content with a higher epoch, which an earlier cluster has left.
+func TestLoopContentOfEarlierClusterBesideEmptyCopy(t *testing.T) {
+	inBubble(t, Config{}, []Copy{{Chain: "a", Epoch: 9, SHA256: "v1"}, {Chain: "a", Epoch: 4}}, func(h *harness) {
+		h.state.only(task("a", placement.Ready, 4, ""))
+		h.advance(time.Hour)
+		if n := strings.Count(h.reports.take(), "a 9 ready v1"); n < 50 {
+			t.Errorf("%d inventories in an hour, want at least 50", n)
+		}
+		h.wantCalls("")
+	})
+}
+
 // The copy of a deleted chain is reported within seconds, not with the next regular
 // inventory.
 func TestLoopTaskDisappears(t *testing.T) {

@@ -87,7 +87,7 @@ func (n *node) hasStray(tasks *placement.Tasks) (found bool) {
 		case hasTask(tasks, c.Chain):
 			n.waited[c] = 0
 			isEmpty := func(t placement.Task) bool {
-				return t.Chain == c.Chain && t.Phase == placement.Ready && t.Content == nil && t.Epoch > c.Epoch
+				return t.Chain == c.Chain && t.Phase == placement.Ready && t.Content == nil && t.Epoch != c.Epoch
 			}
 			found = found || (c.SHA256 != "" && slices.ContainsFunc(tasks.List, isEmpty))
 		case tasks.EmptyReady && c.Staged:

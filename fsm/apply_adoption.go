@@ -230,6 +230,26 @@ func (t *tx) doubtFirstCopy(id placement.ChainID, h placement.Holder) {
 	}
 }
 
+// noteAbandonedCopy remembers an unfinished first copy that is called off. The chain may begin again elsewhere.
+// Without a hash, only the epoch tells the two copies apart. c must be a writable clone.
+func (t *tx) noteAbandonedCopy(c *placement.Chain, h *placement.Holder) {
+	if n := t.node(h.Node); t.level >= feature.Abandoned && !c.EverReady && n != nil && n.HasRunner() {
+		c.AbandonedEpoch = max(c.AbandonedEpoch, h.Epoch)
+	}
+}
+
+// precedesAdoption reports whether a late inventory lists the foreign copy s, but not yet the holder's copy that the
+// node has made of it since. If the state recorded s again, it would count on a copy that is gone.
+func (t *tx) precedesAdoption(b *placement.Report, s UnlistedCopy, c *placement.Chain) bool {
+	h := c.Holder(s.Node)
+	hasContent := h.Phase == placement.Ready && !h.Lost && !h.Unconfirmed
+	if t.level < feature.LateList || !s.Foreign || !s.isContentOf(c) || !hasContent || b.Revision >= c.Revision {
+		return false
+	}
+	isOwn := func(x placement.ReportItem) bool { return x.Chain == c.ID && x.Epoch == h.Epoch }
+	return !slices.ContainsFunc(b.Items, isOwn)
+}
+
 // askForInventory makes a node list its copies again.
 func (t *tx) askForInventory(id placement.NodeID) {
 	n := *t.node(id)

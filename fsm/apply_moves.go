@@ -118,6 +118,7 @@ func (t *tx) cancelOpenMove(c *placement.Chain, m *placement.Move, name placemen
 	}
 	removeMove(c, m.ID)
 	if unready {
+		t.noteAbandonedCopy(c, h)
 		removeHolder(c, to)
 		t.onCopyMissing(c, to) // the target may also have been the victim of another move
 	}

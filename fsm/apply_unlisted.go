@@ -145,9 +145,11 @@ func (s UnlistedCopy) isOnlyInRunner(v *placement.View, c *placement.Chain) bool
 }
 
 // countsAsCurrent reports whether the copy counts as having the chain's current content. A copy without a
-// hash counts only if the chain is adopting it, or if this cluster made it after the content was set.
+// hash counts only if the chain is adopting it, or if this cluster made it after the content was set and after
+// any abandoned first copy. The epoch of a doubted copy does not show the latter; see mayDifferFromHolders.
 func (s UnlistedCopy) countsAsCurrent(c *placement.Chain, verdict CopyVerdict) bool {
-	later := !s.Foreign && (c.Content == nil || placement.Revision(s.Epoch) > c.Content.Version)
+	abandoned := !s.Doubted && s.Epoch <= c.AbandonedEpoch && c.AbandonedEpoch != 0
+	later := !s.Foreign && !abandoned && (c.Content == nil || placement.Revision(s.Epoch) > c.Content.Version)
 	return s.SHA256 == c.SHA256() && (verdict == CopyAdopt || s.SHA256 != "" || later)
 }
 

@@ -38,6 +38,8 @@ type rareFieldsRecord struct {
 	ReturnBans  []returnBanRecord `cbor:"5,keyasint,omitempty"`
 	PinnedUntil placement.Time    `cbor:"6,keyasint,omitempty"` // since feature level 3
 	Key         string            `cbor:"7,keyasint,omitempty"` // since feature level 10
+
+	AbandonedEpoch placement.Epoch `cbor:"8,keyasint,omitempty"` // since feature level 15
 }
 
 // Flags of a chain and of a holder in a frame. A holder's flags also contain its phase.
@@ -95,14 +97,15 @@ func (f *frame) add(c *placement.Chain) {
 	if c.AwaitsContent {
 		marks |= flagAwaitsContent
 	}
-	if len(c.Moves)+len(c.Backoffs)+len(c.ReturnBans) > 0 || c.Quarantine != nil || c.PinnedUntil != placement.Never || c.Key != "" {
+	if len(c.Moves)+len(c.Backoffs)+len(c.ReturnBans) > 0 || c.Quarantine != nil || c.PinnedUntil != placement.Never ||
+		c.Key != "" || c.AbandonedEpoch != 0 {
 		f.Rest = append(f.Rest, rareFieldsRecord{
 			len(f.IDs),
 			convert(c.Moves, func(m placement.Move) moveRecord { return moveRecord(m) }),
 			convert(c.Backoffs, func(b placement.Backoff) backoffRecord { return backoffRecord(b) }),
 			(*quarantineRecord)(c.Quarantine),
 			convert(c.ReturnBans, func(d placement.ReturnBan) returnBanRecord { return returnBanRecord(d) }),
-			c.PinnedUntil, c.Key,
+			c.PinnedUntil, c.Key, c.AbandonedEpoch,
 		})
 	}
 	f.IDs = append(f.IDs, c.ID)
@@ -247,6 +250,7 @@ func (f *frameReader) readRareFields(c *placement.Chain) {
 	c.Quarantine = (*placement.Quarantine)(r.Quarantine)
 	c.ReturnBans = convert(r.ReturnBans, func(d returnBanRecord) placement.ReturnBan { return placement.ReturnBan(d) })
 	c.PinnedUntil, c.Key = r.PinnedUntil, r.Key
+	c.AbandonedEpoch = r.AbandonedEpoch
 }
 
 // number returns the next number, or 0 after any error.

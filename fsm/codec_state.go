@@ -93,6 +93,7 @@ type chainRecord struct {
 	PinnedUntil    placement.Time       `cbor:"18,keyasint,omitempty"` // since feature level 3
 	Key            string               `cbor:"19,keyasint,omitempty"` // since feature level 10
 	LastResort     []placement.NodeID   `cbor:"20,keyasint,omitempty"` // since feature level 15
+	AbandonedEpoch placement.Epoch      `cbor:"21,keyasint,omitempty"` // since feature level 15
 }
 
 func chainToRecord(c *placement.Chain) chainRecord {
@@ -104,7 +105,7 @@ func chainToRecord(c *placement.Chain) chainRecord {
 		convert(c.Backoffs, func(b placement.Backoff) backoffRecord { return backoffRecord(b) }),
 		(*quarantineRecord)(c.Quarantine),
 		convert(c.ReturnBans, func(d placement.ReturnBan) returnBanRecord { return returnBanRecord(d) }),
-		c.AwaitsContent, c.Foreign, c.PinnedUntil, c.Key, c.LastResort,
+		c.AwaitsContent, c.Foreign, c.PinnedUntil, c.Key, c.LastResort, c.AbandonedEpoch,
 	}
 }
 
@@ -120,7 +121,7 @@ func (r *chainRecord) chain() *placement.Chain {
 		Quarantine:    (*placement.Quarantine)(r.Quarantine),
 		ReturnBans:    convert(r.ReturnBans, func(d returnBanRecord) placement.ReturnBan { return placement.ReturnBan(d) }),
 		AwaitsContent: r.AwaitsContent, Foreign: r.Foreign, PinnedUntil: r.PinnedUntil, Key: r.Key,
-		LastResort: r.LastResort,
+		LastResort: r.LastResort, AbandonedEpoch: r.AbandonedEpoch,
 	}
 }
 

@@ -552,6 +552,28 @@ func TestS38FirstCopyIsNoReplica(t *testing.T) {
 	}
 }
 
+// A runner makes a first copy, but is lost before it reports that. When it returns, the chain adopts the copy only
+// if it has not begun again on another node.
+func TestS1AbandonedFirstCopy(t *testing.T) {
+	for begunAgain, want := range map[bool]CopyVerdict{false: CopyAdopt, true: CopyWait} {
+		r := newRig(t, "a", "b")
+		r.do(NewPutChain("x", spec(2)))
+		r.do(r.assign("x", "a"))
+		first := placement.ReportItem{Chain: "x", Epoch: r.holder("x", "a").Epoch, Phase: placement.ReportReady}
+		r.loses("a")
+		if begunAgain {
+			r.chain("x", spec(2), "b")
+		}
+		if err := r.m.Restore(bytes.NewReader(r.bytes())); err != nil {
+			t.Fatal(err)
+		}
+		r.observe("a", placement.NodeAlive)
+		if got := answerFor(r.report("a", true, first), "x"); got != want {
+			t.Errorf("begun again: %v; the first copy has the verdict %q, want %q", begunAgain, got, want)
+		}
+	}
+}
+
 // A recovery forgets a runner's first copy, so the chain begins again on another node. When that one is away, the
 // forgotten copy must not take its place.
 func TestS38NoReplicaWithoutAHash(t *testing.T) {

@@ -179,6 +179,9 @@ func (t *tx) reconcileUnlisted(b *placement.Report, held []placement.ReportItem,
 			old = CopyDiscard // the node has another copy of this version
 		}
 		if c != nil && c.Holder(b.Node) != nil {
+			if old == "" && t.precedesAdoption(b, s, c) {
+				continue
+			}
 			s.Verdict = e.classifyOnHolder(c, s, old)
 			// Keep tracking a deleted chain's copy while a revert adopts it. A discard order covers a whole epoch,
 			// so an order for another copy with this epoch would otherwise erase this copy too.

@@ -141,6 +141,10 @@ type Chain struct {
 	LastDecision   Revision    // revision of its last decision record, 0 = none
 	EverReady      bool        // a copy was once ready, so new copies must not start empty (docs/internals/rules.md#s1)
 
+	// AbandonedEpoch is the epoch of the last first copy in a runner that was called off, or 0. The runner may have
+	// made that copy all the same, and it has none of the chain's later data. Since feature level 15.
+	AbandonedEpoch Epoch
+
 	// AwaitsContent says that a client is about to write new content while copies are
 	// missing. Holders are then assigned without a source, and wait for the client's bytes.
 	AwaitsContent bool

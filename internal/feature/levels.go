@@ -69,5 +69,8 @@ const (
 	DipScore  = 15 // a round remembers the score that caused it
 	SameTable = 15 // a flow knows whether the scores that caused it have changed
 
+	Abandoned = 15 // a first copy that was called off is not adopted beside another one
+	LateList  = 15 // a late inventory does not bring back the record of an adopted copy
+
 	Latest = 15 // the highest level in this table
 )

@@ -96,7 +96,10 @@ func (in *Input) addBalance(out *api.Summary) {
 			out.Headline.Detail = join(out.Headline.Detail, "To list those below: holdfast chain list --below-floor")
 		}
 		if doing.Title == idle {
-			*doing = says("", "Waiting.", "")
+			doing.Title = "Waiting."
+			if doing.Detail != repaired {
+				doing.Detail = ""
+			}
 		}
 		doing.Detail = join(doing.Detail, fmt.Sprintf("%s: %s. The lowest is %s on %s, with %s.",
 			low, strings.Join(Waiting(b), ", "), b.Lowest.Chain, b.Lowest.Node, LowScore(b.Lowest.Score)))

@@ -17,6 +17,9 @@ const (
 	idle    = "Nothing."
 )
 
+// repaired says that the copies of the nodes that are down have been replaced.
+const repaired = "Every chain has all its copies again."
+
 // Singles are the chains with a single live copy.
 type Singles struct {
 	Chains   []string
@@ -216,7 +219,7 @@ func (in *Input) doing() api.Statement {
 	case in.onlyPools():
 		return says("", "Renewing leases.", "")
 	case len(down) > 0 && s.Chains.Quarantined == 0:
-		return says("", idle, "Every chain has all its copies again.")
+		return says("", idle, repaired)
 	}
 	return says("", idle, "No copy is being made or moved.")
 }

@@ -38,3 +38,16 @@ func TestSummarize(t *testing.T) {
 	}
 	golden.Compare(t, *update, "summaries.txt", text.String())
 }
+
+// The end of a repair is also told while a copy waits below the floor.
+func TestRepairedBesideLowCopy(t *testing.T) {
+	in := well(5)
+	in.Nodes[4].State = "dead"
+	in.Status.Balance = &api.Balance{
+		BelowFloor: 1, WaitFor: map[string]int{"cooldown": 1}, Lowest: &api.LowCopy{Chain: "web", Node: "n2", Score: 0.2},
+	}
+	const want = "Every chain has all its copies again. 1 copy is below the floor"
+	if got := Summarize(in, nil, &Singles{}).Doing; got.Title != "Waiting." || !strings.HasPrefix(got.Detail, want) {
+		t.Errorf("the summary says %+v", got)
+	}
+}

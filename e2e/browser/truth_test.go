@@ -187,3 +187,18 @@ func TestCountdownsAgree(t *testing.T) {
 	c.send(http.MethodPatch, "/v1/config", `{"cooldown":"30m"}`)
 	tab.until(agree + ` && countdowns()[0].startsWith('29 min')`)
 }
+
+// A form keeps what was typed while the page looks for another node.
+func TestFormOutlastsLostNode(t *testing.T) {
+	browser, c := launch(t), start(t)
+	tab := browser.open(c.http["n2"] + "/ui/#/node/n5")
+	tab.click("Cordon")
+	tab.fill("reason", "to be replaced")
+	tab.do(`window.send = window.fetch; window.fetch = () => Promise.reject(new Error('no answer')); null`)
+	tab.sees("has stopped answering this page.")
+	tab.until(`!document.body.innerText.includes('Act on it')`)
+	tab.do(`window.fetch = window.send; null`)
+	tab.sees("Act on it")
+	tab.click("Cordon now")
+	tab.sees("by anonymous: “to be replaced”")
+}

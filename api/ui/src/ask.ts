@@ -3,7 +3,7 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import { CanStop } from './api';
 import { Live } from './live';
 
-/** useAnswer asks for a path, and again when the key changes. Null: there is no answer yet. */
+/** useAnswer asks for a path, and again when the key or the connection changes. Null: there is no answer yet. */
 export function useAnswer<T>(live: Live, path: string | null, key: unknown): { data: T | null; error: string } {
   const [answer, setAnswer] = useState<{ path: string | null; data: T | null; error: string }>({ path, data: null, error: '' });
   const count = useRef({ asked: 0, shown: 0 }).current;
@@ -17,7 +17,7 @@ export function useAnswer<T>(live: Live, path: string | null, key: unknown): { d
       setAnswer({ path, data, error });
     };
     live.call<T>(path).then((data) => show(data, ''), (e: Error) => show(null, e.message));
-  }, [path, key]);
+  }, [path, key, live.via.state]);
   return answer.path === path ? answer : { data: null, error: '' };
 }
 

@@ -47,19 +47,23 @@ function App() {
   }
   const { now } = live.film, moment = view.at !== null && view.at < now ? past.at(view.at) : null;
   const f = past.filmAt(view.at), w = f && worldAt(f, moment?.t ?? now, moment?.chains);
+  // While no node answers, a page is hidden and not removed, so that an open form keeps what was typed.
+  const lost = !!view.page && !moment && live.via.state === 'lost';
   return (
     <Fragment>
       <Top w={w} via={live.via} trying={live.trying} />
       {moment && <PastBar t={moment.t} now={now} exact={!!moment.chains} live={live} />}
-      {moment && live.film.older ? <Unknown why={`node ${live.via.node} runs an older version`} />
-        : !f || !w || (moment && !w.nodes.length) ? <Unknown why={moment?.error ?? (f ? 'the cluster did not exist yet' : '')} />
-        : view.page && !moment && live.via.state === 'lost' ? <main><Says head={disconnected(live.via)} w={null} /></main>
-        : view.page === 'pool' ? <PoolPage key={view.id} f={f} w={w} id={view.id} live={live} />
-        : view.page === 'chain' && live.pooled && !w.chains.some((c) => c.id === view.id)
-          ? <PoolChainPage key={view.id} f={f} w={w} id={view.id} live={live}><ChainPage f={f} w={w} id={view.id} live={live} /></PoolChainPage>
-        : view.page === 'chain' ? <ChainPage key={view.id} f={f} w={w} id={view.id} live={live} />
-        : view.page === 'node' ? <NodePage key={view.id} f={f} w={w} id={view.id} live={live} />
-        : <Overview f={f} w={w} live={live} />}
+      {lost && <main><Says head={disconnected(live.via)} w={null} /></main>}
+      <div hidden={lost}>
+        {moment && live.film.older ? <Unknown why={`node ${live.via.node} runs an older version`} />
+          : !f || !w || (moment && !w.nodes.length) ? <Unknown why={moment?.error ?? (f ? 'the cluster did not exist yet' : '')} />
+          : view.page === 'pool' ? <PoolPage key={view.id} f={f} w={w} id={view.id} live={live} />
+          : view.page === 'chain' && live.pooled && !w.chains.some((c) => c.id === view.id)
+            ? <PoolChainPage key={view.id} f={f} w={w} id={view.id} live={live}><ChainPage f={f} w={w} id={view.id} live={live} /></PoolChainPage>
+          : view.page === 'chain' ? <ChainPage key={view.id} f={f} w={w} id={view.id} live={live} />
+          : view.page === 'node' ? <NodePage key={view.id} f={f} w={w} id={view.id} live={live} />
+          : <Overview f={f} w={w} live={live} />}
+      </div>
     </Fragment>
   );
 }

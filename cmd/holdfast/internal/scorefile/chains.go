@@ -128,12 +128,14 @@ func (c *column) isComment() bool {
 }
 
 // mayDescribeNodes reports whether c could be something other than a list of chains that do not exist yet. A machine
-// has a project or an account, and Prometheus may put any label on all series. But a column such as database
-// rarely stands beside a score that is meant for all databases.
+// has a project or an account, but a column such as database rarely stands beside a score that is meant for all
+// databases. As a label it may, because exporters name the database or bucket that they probe.
 func (c *column) mayDescribeNodes() bool {
-	isWork := slices.Contains([]string{"bucket", "consumer", "customer", "database", "db"}, chainlist.NounOf(c.name))
+	noun := chainlist.NounOf(c.name)
+	isResource := slices.Contains([]string{"bucket", "consumer", "database", "db"}, noun)
+	isWork := noun == "customer" || (isResource && c.kind != "label")
 	mayCount := strings.HasSuffix(strings.ToLower(c.name), "s") // the databases of each node
-	return !isWork || mayCount || c.kind == "label" || !c.hasValidChain()
+	return !isWork || mayCount || !c.hasValidChain()
 }
 
 func (c *column) hasValidChain() bool {

@@ -196,7 +196,8 @@ func TestPlannedChains(t *testing.T) {
 		"database,node,score\nPostgreSQL 16,n1,0":      "* n1 0",
 		"databases,node,score\n12,n1,0":                "* n1 0",
 		"db,node,score\nn1,n1,0":                       "* n1 0",
-		vector(`"node":"n1","customer":"acme"`, "0"):   "* n1 0",
+		vector(`"node":"n1","customer":"acme"`, "0"):   "acme n1 0",
+		vector(`"node":"n1","db":"db0"`, "0"):          "* n1 0",
 	} {
 		rows, warning, _ := strings.Cut(read(text, ""), ", warning: ")
 		if rows != want || warning == "" {

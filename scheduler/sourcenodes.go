@@ -196,7 +196,7 @@ func sortGroups(list []movableGroup, planned int) {
 	}
 }
 
-// A copy is huge if it has hugeBytesMin, and is hugeFactor times as large as five in six of the equally good copies.
+// A copy is huge if it has hugeBytesMin, and is hugeFactor times as large as two in three of the equally good copies.
 const (
 	hugeBytesMin = 1 << 30
 	hugeFactor   = 8
@@ -204,7 +204,7 @@ const (
 
 // withoutHuge cuts the groups of huge copies off a list that is sorted by size.
 func withoutHuge(groups []movableGroup) []movableGroup {
-	left := countCopiesOf(groups) * 5 / 6
+	left := countCopiesOf(groups) * 2 / 3
 	var usualBytes int64
 	for i, g := range groups {
 		size := g.firstChain.StoredBytes()

@@ -433,15 +433,19 @@ events: [{at: 1m, add: {count: 1}}]`, c.events, c.users))
 
 // A few huge copies stay where they are, because small ones even out the load just as well.
 func TestJoinLeavesHugeCopies(t *testing.T) {
-	r := play(t, `
+	for _, c := range []struct{ nodes, huge int }{{1, 6}, {1, 12}, {3, 12}} {
+		r := play(t, fmt.Sprintf(`
 name: huge
 tick: 5s
-nodes: [{count: 1}]
+nodes: [{count: %[1]d}]
 chains:
-  - {name: huge, count: 6, desired: 1, size: {fixed: 100GiB}}
+  - {name: huge, count: %[2]d, desired: 1, size: {fixed: 100GiB}}
   - {name: small, count: 80, desired: 1, size: {fixed: 100MiB}}
-events: [{at: 1m, add: {count: 1}}]`)
-	if added := r.PerNode[1]; added.Copies < 40 || added.Groups["huge"] > 0 {
-		t.Errorf("the new node has %v", added.Groups)
+events: [{at: 1m, add: {count: %[1]d}}]`, c.nodes, c.huge))
+		for _, added := range r.PerNode[c.nodes:] {
+			if added.Copies < 40/c.nodes || added.Groups["huge"] > 0 {
+				t.Errorf("%+v: a new node has %v", c, added.Groups)
+			}
+		}
 	}
 }

@@ -62,7 +62,7 @@ func (t *tx) enforceEvictShare(d *placement.Decision) placement.Verdict {
 		}
 		given.ScoredBy = d.ScoredBy
 		if t.level >= feature.DipScore {
-			given.Score = d.ScoreFrom
+			given.Score = relief.DipScore(from.Relief, given, d.ScoreFrom)
 		}
 		if !isHandOver {
 			given.Open++

@@ -94,6 +94,16 @@ func TestS36SlightDip(t *testing.T) {
 	}
 }
 
+// A slightly low score that the first round has not changed gets no second long wait.
+func TestS36ConstantDip(t *testing.T) {
+	t.Parallel()
+	f := newRingFleet(t, 1)
+	f.push(time.Hour, rowsOf("*", 0.4, 0.9, 0.9, 0.9))
+	if took := f.minutesUntil(func() bool { return f.copiesOn("n1") <= 15 }); took > 14 {
+		t.Errorf("five rounds take %d minutes", took)
+	}
+}
+
 // A slightly low score that keeps sinking does not wait for an effect.
 func TestS36SinkingScore(t *testing.T) {
 	t.Parallel()
@@ -113,7 +123,7 @@ func TestS36RefillAfterShortDip(t *testing.T) {
 	for _, c := range []struct {
 		recovered, others float64
 		refilled          bool
-	}{{0.95, 0.9, true}, {0.9, 1, true}, {0.8, 0.6, true}, {0.75, 0.9, false}} {
+	}{{0.95, 0.9, true}, {0.9, 1, true}, {0.8, 0.6, true}, {0.85, 0.8, true}, {0.6, 0.55, false}, {0.75, 0.9, false}} {
 		f := newRingFleet(t, 1)
 		f.push(time.Hour, rowsOf("*", 0.2, c.others, c.others, c.others))
 		f.minutesUntil(func() bool { return f.copiesOn("n1") <= 17 })

@@ -55,7 +55,8 @@ func (r Refill) Hold(v *placement.View) (Hold, placement.Time) {
 func (r Refill) unevenUntil(v *placement.View) placement.Time {
 	given, recovers := r.To.Relief, Recovers(v, r.To)
 	gaveMany := recovers && given.Number > 1 && 5*given.Number*given.Size > given.Base
-	hasRoom := recovers && r.ToScore >= min(r.Floor+2*r.Gap, r.FromScore+r.Gap, placement.ScoreOne)
+	isBetter := r.ToScore > r.FromScore && r.ToScore >= min(r.Floor, r.FromScore)+r.Gap
+	hasRoom := recovers && (isBetter || r.ToScore >= min(r.Floor+2*r.Gap, placement.ScoreOne))
 	switch {
 	case v.Loads.Chains != nil || gaveMany || hasRoom:
 	case recovers && r.Fill >= 0.8: // the round explains no larger lack, as after a restart

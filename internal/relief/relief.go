@@ -11,7 +11,8 @@
 // five rounds, it is that of all its chains.
 //
 //   - A node that is below the floor by no more than the gap waits six minutes after each of its first four rounds,
-//     unless its score has risen or clearly fallen, or it has given up more than a fifth of its chains.
+//     unless its score has risen or clearly fallen, or it has given up more than a fifth of its chains. It waits no
+//     more once a round has left the score as it was.
 //   - A chain goes to the fittest node. That node has rounds, too: it takes its own share or that of the giver,
 //     whichever is larger.
 //   - After its rest, a node is refilled in such rounds. Clearing the table ends the rest.
@@ -20,7 +21,8 @@
 //   - Unless loads are measured, load balance does not undo a round for three hours between nodes whose scores
 //     differ. It fills the giver only to 80 % of the mean, and passes the taker's chains only to nodes below 90 %
 //     of the mean. A node that has given up over a fifth of its chains, in more than one round, is refilled fully.
-//     So is one that scores 1, or twice the gap above the floor, or the gap above the chain's node.
+//     So is one that scores 1, or twice the gap above the floor. A node that scores higher than the chain's node
+//     only needs to be the gap above that node, or above the floor.
 //   - The last two rules do not hold back a node that has no pushed score, and has not lately lost one.
 package relief
 

@@ -110,6 +110,16 @@ func DipWaitsUntil(r placement.Relief) placement.Time {
 	return WaitsUntil(r)
 }
 
+// DipScore returns the score that a round remembers after a move, so that the next round can wait for it to change.
+// It is 0 once a round has left the score as it was. Such a score does not follow the load, so no later round waits.
+func DipScore(before, after placement.Relief, score placement.Score) placement.Score {
+	unchanged := after.Given == 1 && score == before.Score
+	if after.Number > 1 && (unchanged || before.Score == 0) {
+		return 0
+	}
+	return score
+}
+
 // withdrawn reports whether a user's score has called for a round, and an operator has since cleared its table, or
 // has turned rounds off.
 func withdrawn(v *placement.View, scoredBy string) bool {

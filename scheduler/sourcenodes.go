@@ -176,9 +176,9 @@ func (sources *sourceNodes) movableGroups(node placement.NodeID) []movableGroup 
 	return list
 }
 
-// sortGroups puts the groups that gain most first. Groups of equal gain take turns, except those of huge copies.
-// Always preferring cheap moves would send a table of small shards to the new nodes as a whole, and leave most of the
-// data on the old ones.
+// sortGroups puts the groups that gain most first. Groups of equal gain take turns, in the order of their sizes.
+// Preferring cheap moves would send a table of small shards to the new nodes as a whole, and leave most of the data on
+// the old ones.
 func sortGroups(list []movableGroup, planned int) {
 	slices.SortFunc(list, func(a, b movableGroup) int {
 		return cmp.Or(cmp.Compare(b.gain, a.gain), cmp.Compare(a.firstChain.StoredBytes(), b.firstChain.StoredBytes()),
@@ -190,32 +190,10 @@ func sortGroups(list []movableGroup, planned int) {
 			n++
 		}
 		if n > 1 {
-			takeTurns(withoutHuge(list[:n]), planned)
+			takeTurns(list[:n], planned)
 		}
 		list = list[n:]
 	}
-}
-
-// A copy is huge if it has hugeBytesMin, and is hugeFactor times as large as two in three of the equally good copies.
-const (
-	hugeBytesMin = 1 << 30
-	hugeFactor   = 8
-)
-
-// withoutHuge cuts the groups of huge copies off a list that is sorted by size.
-func withoutHuge(groups []movableGroup) []movableGroup {
-	left := countCopiesOf(groups) * 2 / 3
-	var usualBytes int64
-	for i, g := range groups {
-		size := g.firstChain.StoredBytes()
-		if left > 0 {
-			usualBytes = size
-		} else if size >= hugeBytesMin && size/hugeFactor > usualBytes {
-			return groups[:i]
-		}
-		left -= g.chains.Len()
-	}
-	return groups
 }
 
 func countCopiesOf(groups []movableGroup) (copies int) {

@@ -431,21 +431,19 @@ events: [{at: 1m, add: {count: 1}}]`, c.events, c.users))
 	}
 }
 
-// A few huge copies stay where they are, because small ones even out the load just as well.
-func TestJoinLeavesHugeCopies(t *testing.T) {
-	for _, c := range []struct{ nodes, huge int }{{1, 6}, {1, 12}, {3, 12}} {
+// A few large copies hold most of the data. New nodes take their share of them, so that the old disks are relieved.
+func TestJoinSharesLargeCopies(t *testing.T) {
+	for _, name := range []string{"archive", "videos"} {
 		r := play(t, fmt.Sprintf(`
-name: huge
+name: large
 tick: 5s
-nodes: [{count: %[1]d}]
+nodes: [{count: 3}]
 chains:
-  - {name: huge, count: %[2]d, desired: 1, size: {fixed: 100GiB}}
-  - {name: small, count: 80, desired: 1, size: {fixed: 100MiB}}
-events: [{at: 1m, add: {count: %[1]d}}]`, c.nodes, c.huge))
-		for _, added := range r.PerNode[c.nodes:] {
-			if added.Copies < 40/c.nodes || added.Groups["huge"] > 0 {
-				t.Errorf("%+v: a new node has %v", c, added.Groups)
-			}
+  - {name: %s, count: 12, desired: 1, size: {fixed: 4GiB}}
+  - {name: small, count: 84, desired: 1, size: {fixed: 200MiB}}
+events: [{at: 1m, add: {count: 1}}]`, name))
+		if added := r.PerNode[3].Groups; added[name] < 2 || added[name] > 4 {
+			t.Errorf("the new node has %v, want about 3 of %s", added, name)
 		}
 	}
 }

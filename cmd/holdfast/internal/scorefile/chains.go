@@ -133,9 +133,24 @@ func (c *column) isComment() bool {
 func (c *column) mayDescribeNodes() bool {
 	noun := chainlist.NounOf(c.name)
 	isResource := slices.Contains([]string{"bucket", "consumer", "database", "db"}, noun)
-	isWork := noun == "customer" || (isResource && c.kind != "label")
+	isWork := noun == "customer" || (c.kind != "label" && (isResource || c.isSharedID()))
 	mayCount := strings.HasSuffix(strings.ToLower(c.name), "s") // the databases of each node
 	return !isWork || mayCount || !c.hasValidChain()
+}
+
+// isSharedID reports whether c is called id, and has one value for several nodes. That is not the id of a machine.
+func (c *column) isSharedID() bool {
+	if !strings.EqualFold(c.name, "id") {
+		return false
+	}
+	targets := map[string]target{}
+	for _, x := range c.cells {
+		if other, ok := targets[x.text]; ok && x.text != "" && other != x.record.target {
+			return true
+		}
+		targets[x.text] = x.record.target
+	}
+	return false
 }
 
 func (c *column) hasValidChain() bool {

@@ -179,7 +179,11 @@ func TestEvidence(t *testing.T) {
 			} {
 				text := fmt.Sprintf(strings.ReplaceAll(form, "NAME", name), c.first, c.node, c.second)
 				rows, warning, _ := strings.Cut(read(text, ""), ", warning: ")
-				if rows != c.rows || !strings.Contains(warning, name) {
+				want := c.rows
+				if name == "id" && c.first == c.second && c.node == "n2" && !strings.Contains(form, "metric") {
+					want = "acme n1 0, acme n2 0" // two machines do not have the same id
+				}
+				if rows != want || !strings.Contains(warning, name) {
 					t.Errorf("%q gives %s, and warns %q", text, rows, warning)
 				}
 			}
@@ -194,6 +198,8 @@ func TestPlannedChains(t *testing.T) {
 		`{"Customer ID":"acme","node":"n1","score":0}`: "acme n1 0",
 		"customer,name,node,score\nacme,shop-1,n1,0":   "shop-1 n1 0",
 		"database,node,score\nPostgreSQL 16,n1,0":      "* n1 0",
+		"id,node,score\nnew,n1,0\nnew,n2,1":            "new n1 0, new n2 1",
+		"id,node,score\ni-0a,n1,0\ni-0b,n2,1":          "* n1 0, * n2 1",
 		"databases,node,score\n12,n1,0":                "* n1 0",
 		"db,node,score\nn1,n1,0":                       "* n1 0",
 		vector(`"node":"n1","customer":"acme"`, "0"):   "acme n1 0",

@@ -44,9 +44,9 @@ query. The columns are node or zone, score, and optionally chain: an id, a label
 An id beats a label, which beats *; then a node beats a zone. If a row is wrong, nothing changes.
 
 The column or label chain may also be called tenant or shard. One such as id, name or project
-counts only if it names an existing chain, tells the rows of one node apart, or repeats a chain of
-the source's last table. Without such a column, the rows count for all chains. A series that names
-no node is left out, with a warning.
+needs evidence, for example that it names an existing chain, or tells the rows of one node apart.
+A warning says how it was read. Without such a column, the rows count for all chains. A series that
+names no node is left out, with a warning.
 
 To see first what would move: holdfast plan --scores FILE`,
 		Example: `  printf 'node,score\nn1,0.9\nn2,0.9\nn3,0.2\n' | holdfast scores put -

@@ -9,6 +9,7 @@ import (
 	"runtime/debug"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -53,27 +54,37 @@ func watchStandstill(test string) *standstillDetector {
 		return s
 	}
 	s.bubble = header[3]
-	s.ticks.Add(1) // the atomic write makes the fields above visible to scheduleCheck
-	// A goroutine or a timer that starts here would belong to the bubble, and stand still with it. A cleanup runs
-	// outside of every bubble, so its timers are real.
-	runtime.AddCleanup(new(*int), (*standstillDetector).scheduleCheck, s)
-	runtime.GC()
+	watched.Store(s, int64(-1))
+	startChecks()
 	return s
 }
 
-// scheduleCheck waits for standstillTimeout in real time, in the background. If simulated time has not
-// advanced by then, it prints the blocking goroutines. Otherwise it starts over.
-func (s *standstillDetector) scheduleCheck() {
-	ticks := s.ticks.Load()
-	time.AfterFunc(standstillTimeout, func() {
-		switch {
+// watched maps each running detector to its ticks at the last check, or to -1 before the first check.
+var watched sync.Map
+
+// startChecks starts one series of checks for the whole process. A goroutine or a timer that starts here would belong
+// to the caller's bubble, and stand still with it. A cleanup runs outside of every bubble, so its timers are real.
+var startChecks = sync.OnceFunc(func() {
+	runtime.AddCleanup(new(*int), checkStandstills, &watched)
+	runtime.GC()
+})
+
+// checkStandstills prints the blocking goroutines of each bubble whose time has not advanced since the last check.
+// It repeats itself after standstillTimeout.
+func checkStandstills(detectors *sync.Map) {
+	for key, last := range detectors.Range {
+		s, _ := key.(*standstillDetector)
+		switch ticks := s.ticks.Load(); {
 		case s.ended.Load():
-		case s.ticks.Load() != ticks:
-			s.scheduleCheck()
+			detectors.Delete(s)
+		case ticks != last:
+			detectors.Store(s, ticks)
 		default:
+			detectors.Delete(s)
 			fmt.Fprintf(os.Stderr, standstillText, s.test, standstillTimeout, s.blockingGoroutines())
 		}
-	})
+	}
+	time.AfterFunc(standstillTimeout, func() { checkStandstills(detectors) })
 }
 
 // blockingGoroutines lists the goroutines that keep the time of the bubble from passing.

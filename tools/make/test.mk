@@ -16,8 +16,12 @@ in_order = $(foreach pkg,$(FIRST),$(filter $(pkg),$(1))) $(filter-out $(FIRST),$
 # strictgo prints each result at once, and says what is still running.
 TEST_GO = $(if $(filter go,$(GO)),bin/strictgo -allow-skips,$(GO))
 
+# Four packages at once keep two processors busy. A second thread in each would double the processor
+# time of the tests in simulated time, whose goroutines wake each other all the time.
+THREADS = $(if $(filter 1 2,$(PROCESSORS)),-cpu 1)
+
 test: bin/strictgo ## run the tests, without the long ones (make sweep has all)
-	@RAPID_SEED=$(PROP_SEED) $(QUICK) $(TEST_GO) test -tags $(TAGS) -p 4 -timeout $(TIMEOUT) $(call some,$(ALL_PKGS))
+	@RAPID_SEED=$(PROP_SEED) $(QUICK) $(TEST_GO) test -tags $(TAGS) -p 4 $(THREADS) -timeout $(TIMEOUT) $(call some,$(ALL_PKGS))
 	@$(if $(filter $(MODULE)/fsm,$(ALL_PKGS)),$(NEXT_LEVEL))
 
 NEXT_LEVEL = $(QUICK) $(TEST_GO) test -tags $(TAGS),nextlevel '-gcflags=$(NO_INLINE)' -run NextLevel ./fsm

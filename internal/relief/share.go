@@ -111,7 +111,7 @@ func DipWaitsUntil(r placement.Relief) placement.Time {
 }
 
 // DipScore returns the score that a round remembers after a move, so that the next round can wait for it to change.
-// It is 0 once a round has left the score as it was. Such a score does not follow the load, so no later round waits.
+// It is 0 once a round has left the score as it was. The score may be a constant, so no later round waits.
 func DipScore(before, after placement.Relief, score placement.Score) placement.Score {
 	unchanged := after.Given == 1 && score == before.Score
 	if after.Number > 1 && (unchanged || before.Score == 0) {

@@ -121,9 +121,9 @@ func (s *step) holder(b, a *placement.Chain, old, h *placement.Holder) error {
 	return nil
 }
 
-// keptUnsaved reports whether the copy h has become an orphan that expires (docs/internals/rules.md#s38).
-func (s *step) keptUnsaved(id placement.ChainID, h *placement.Holder) (kept bool) {
-	s.after.UnlistedCopies(h.Node, func(x fsm.UnlistedCopy) bool {
+// keptUnsaved reports whether the copy h is an orphan that expires (docs/internals/rules.md#s38).
+func (s *step) keptUnsaved(v *fsm.View, id placement.ChainID, h *placement.Holder) (kept bool) {
+	v.UnlistedCopies(h.Node, func(x fsm.UnlistedCopy) bool {
 		kept = x.Chain == id && x.Epoch == h.Epoch && x.Expires > s.after.Now && x.Unadopted()
 		return !kept
 	})
@@ -291,7 +291,11 @@ func (s *step) gone(a *placement.Chain, h *placement.Holder) error {
 		s.after.ReleasedData(h.Node, a.ID, r.ID) {
 		return nil // the chain has taken other data before it had a primary
 	}
-	if s.keptUnsaved(a.ID, h) {
+	// After a restore, a copy may be both an orphan and a holder. If its node then reports that it lacks the chain's
+	// content, the orphan stays as it was, and the rule for reports applies.
+	r, isReport := s.op.Body.(*fsm.Report)
+	onlyReported := isReport && r.Node == h.Node && s.keptUnsaved(s.before, a.ID, h)
+	if s.keptUnsaved(s.after, a.ID, h) && !onlyReported {
 		if h.Phase == placement.Dropping {
 			return nil
 		}

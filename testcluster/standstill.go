@@ -60,11 +60,11 @@ func watchStandstill(test string) *standstillDetector {
 }
 
 // watched maps each running detector to its ticks at the last check, or to -1 before the first check.
-var watched sync.Map
+var watched sync.Map //nolint:gochecknoglobals // all clusters of the process share the checks
 
 // startChecks starts one series of checks for the whole process. A goroutine or a timer that starts here would belong
 // to the caller's bubble, and stand still with it. A cleanup runs outside of every bubble, so its timers are real.
-var startChecks = sync.OnceFunc(func() {
+var startChecks = sync.OnceFunc(func() { //nolint:gochecknoglobals // a collection for each cluster is slow
 	runtime.AddCleanup(new(*int), checkStandstills, &watched)
 	runtime.GC()
 })

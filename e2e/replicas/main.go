@@ -103,11 +103,15 @@ func (o options) plan() ([][]job, error) {
 		if systems(store) == nil {
 			return nil, fmt.Errorf("unknown store %q: use redis or postgres", store)
 		}
+		var clients []job // in turn, because six clusters that start at once starve each other on two processors
 		if o.examples || o.outage > 0 {
-			lists = append(lists, []job{{store, exampleJob}})
+			clients = append(clients, job{store, exampleJob})
 		}
 		if o.retries > 0 && retryRecipes()[store] != nil {
-			lists = append(lists, []job{{store, retriesJob}})
+			clients = append(clients, job{store, retriesJob})
+		}
+		if len(clients) > 0 {
+			lists = append(lists, clients)
 		}
 		onlyRetries := o.retries > 0 && o.faults == 0
 		if len(list) > 0 && o.outage == 0 && !onlyRetries {

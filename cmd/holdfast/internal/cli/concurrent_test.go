@@ -64,9 +64,10 @@ func TestConcurrentUpdates(t *testing.T) {
 			}
 		})
 		c.do("pool show p", settings[1:]...)
-		if got := c.state().Pool("p").ChainsMax; got != 70 {
-			t.Errorf("chains_max is %d", got)
-		}
+		// The console's node is now a follower, so its own state may lack the last update.
+		var pool clustercmd.PoolWithWorkers
+		c.decode("pool show p", &pool)
+		c.check(pool.ChainsMax != nil && *pool.ChainsMax == 70, "chains_max is not 70: %+v", pool)
 
 		c.atOnce("chain", []string{"update web --desired 2", "update web --label a=b", "pin web"}, func() {})
 		var web api.Chain

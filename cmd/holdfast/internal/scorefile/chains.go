@@ -55,7 +55,7 @@ func (r *reader) findChains(cluster Cluster) error {
 			uncertain, byTexts(cluster.WasScored),
 			`it repeats the last table; if the rows are for all chains, remove it, or use "holdfast scores clear" once`,
 		},
-		{planned, always, "of its name; if the rows are for all chains, remove it"},
+		{planned, always, "it does not seem to describe nodes; if the rows are for all chains, remove it"},
 	} {
 		for _, c := range rule.columns {
 			c.cells = slices.DeleteFunc(c.cells, c.isOverruled)

@@ -111,21 +111,30 @@ func TestPacedNeedsItsLevel(t *testing.T) {
 	}
 }
 
-// The sixth round of hand-overs is a share of all the node's chains only at level 14, whose logs must replay as before.
+// The sixth round of hand-overs is a share of all the node's chains. If the node has just taken chains, the eleventh
+// is, except at level 14, whose logs must replay as before.
 func TestS36HandOverRoundsGrow(t *testing.T) {
-	for level, last := range map[int]int{feature.HalfOwned - 1: 5, feature.HalfOwned: 10} {
-		r := newRigAt(t, level, "a")
+	for _, c := range []struct {
+		level, lastSmall int
+		sinceIntake      time.Duration
+	}{
+		{feature.HalfOwned - 1, 5, 20 * time.Minute},
+		{feature.HalfOwned, 10, 20 * time.Minute},
+		{feature.HalfOwned, 5, relief.Rest},
+	} {
+		r := newRigAt(t, c.level, "a")
 		for i := range 40 {
 			r.chain(placement.ChainID(fmt.Sprint("x", i)), spec(1), "a")
 		}
 		r.pass(time.Hour)
 		v := r.m.View().View
 		v.Config.EvictShare = 0.05
-		for done, want := range map[int]int{last - 1: 1, last: 2} {
+		for done, want := range map[int]int{c.lastSmall - 1: 1, c.lastSmall: 2} {
 			n := *v.Node("a")
 			n.Relief = placement.Relief{At: v.Now.Add(-3 * time.Minute), Number: done}
+			n.Intake.At = v.Now.Add(-c.sinceIntake)
 			if next, _ := relief.Give(&v, &n, true); next.Size != want {
-				t.Errorf("level %d: round %d has the size %d, want %d", level, done+1, next.Size, want)
+				t.Errorf("%+v: round %d has the size %d, want %d", c, done+1, next.Size, want)
 			}
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"iter"
 
+	"github.com/holdfast-cluster/holdfast/internal/relief"
 	"github.com/holdfast-cluster/holdfast/internal/scoring"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -44,20 +45,28 @@ func (p *pass) ownerStage() {
 	if (p.view.OwnerScore == nil && !p.wantsHolderScores()) || !p.view.NodesOwn() {
 		return
 	}
+	// A user's scorer may be slow, so its chains are examined one by one, within the time limit of the pass.
+	sortsChains := relief.Paced(p.view) && p.goals != nil && p.Scorer.Traits().Name == builtInName
+	var toSort []*placement.Chain
 	examined := 0
 	last := p.Cursor.Owner
 	for o := range p.ownersToExamine(last) {
 		if p.mustStop("", examined, p.view.Owners.Len()) {
 			p.plan.Next.Owner = last
-			return
+			break
 		}
 		if c := nilIfPooled(p.view.Chain(o.Chain)); c != nil && !p.decidedChains[c.ID] {
 			p.reportHolderScores(c, "")
-			p.examineOwner(c)
+			if sortsChains {
+				toSort = append(toSort, c)
+			} else {
+				p.examineOwner(c)
+			}
 		}
 		last = o.Chain
 		examined++
 	}
+	p.examineOwnersByBestHolder(toSort)
 }
 
 // ownersToExamine yields the owners that may be below the floor. It starts after the given chain, and wraps around.

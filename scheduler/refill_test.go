@@ -23,6 +23,14 @@ func newRingFleet(t *testing.T, copies int) *scoredFleet {
 	return f
 }
 
+// newTakerFleet returns a ring with one copy of each chain, in which n1 has just taken a chain from n2.
+func newTakerFleet(t *testing.T) *scoredFleet {
+	f := newRingFleet(t, 1)
+	f.push(time.Hour, rowsOf("*", 1, 0.1, 0.9, 0.9))
+	f.minutesUntil(func() bool { return f.copiesOn("n1") == 21 })
+	return f
+}
+
 // minutesUntil returns how long it takes until done reports true. It gives up after five hours.
 func (f *scoredFleet) minutesUntil(done func() bool) (minutes int) {
 	for ; !done() && minutes < 300; minutes++ {
@@ -44,7 +52,7 @@ func (f *scoredFleet) explainNode(node placement.NodeID) string {
 }
 
 // A node that stays a little below the floor is emptied, and is refilled fully once it has recovered, also if the
-// good scores differ. Each takes at most half as long again as in release 0.5.0, whose figures are in the table.
+// good scores differ. The table has the figures of release 0.5.0. Emptying takes no longer than that.
 func TestS36TimesToEmptyAndRefill(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -64,7 +72,7 @@ func TestS36TimesToEmptyAndRefill(t *testing.T) {
 		f.push(12*time.Hour, rowsOf("*", c.recovered, 0.9, 0.9, 0.9))
 		refill := f.minutesUntil(func() bool { return f.copiesOn("n1") >= c.held && f.owners(1)[0] >= c.owned })
 		t.Logf("%+v: empty after %d minutes, refilled after %d", c, empty, refill)
-		if 2*empty > 3*c.empty || 2*refill > 3*c.refill {
+		if empty > c.empty || 2*refill > 3*c.refill {
 			t.Errorf("%+v: empty after %d minutes; %d minutes later it holds %d chains, and owns %d",
 				c, empty, refill, f.copiesOn("n1"), f.owners(1)[0])
 		}
@@ -76,19 +84,19 @@ func TestS36TimesToEmptyAndRefill(t *testing.T) {
 func TestS36SlightDip(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ late, lowMinutes int }{{0, 6}, {5, 14}} {
-		f := newRingFleet(t, 1)
+		f := newTakerFleet(t)
 		var held []int
 		low := 0
 		for minute := range 25 {
 			held = append(held, f.copiesOn("n1"))
-			if held[minute] > 17 {
+			if held[minute] > 18 {
 				low++
 			}
 			seen := held[max(minute-c.late, 0)]
-			f.push(time.Hour, rowsOf("*", 1.2-0.04*float64(seen), 0.9, 0.9, 0.9))
+			f.push(time.Hour, rowsOf("*", 1.24-0.04*float64(seen), 0.9, 0.9, 0.9))
 			f.run(time.Minute)
 		}
-		if low > c.lowMinutes || f.copiesOn("n1") != 17 {
+		if low > c.lowMinutes || f.copiesOn("n1") != 18 {
 			t.Errorf("with scores %d minutes late, n1 holds %v", c.late, held)
 		}
 	}
@@ -97,23 +105,58 @@ func TestS36SlightDip(t *testing.T) {
 // A slightly low score that the first round has not changed gets no second long wait.
 func TestS36ConstantDip(t *testing.T) {
 	t.Parallel()
-	f := newRingFleet(t, 1)
+	f := newTakerFleet(t)
 	f.push(time.Hour, rowsOf("*", 0.4, 0.9, 0.9, 0.9))
-	if took := f.minutesUntil(func() bool { return f.copiesOn("n1") <= 15 }); took > 14 {
+	if took := f.minutesUntil(func() bool { return f.copiesOn("n1") <= 16 }); took > 14 {
 		t.Errorf("five rounds take %d minutes", took)
+	}
+}
+
+// A node that has become slightly low by itself keeps the usual pace, also if its score is noisy.
+func TestS36NoisyDip(t *testing.T) {
+	t.Parallel()
+	f := newRingFleet(t, 1)
+	for minute := range 10 {
+		f.push(time.Hour, rowsOf("*", 0.4-0.001*float64(minute%4), 0.9, 0.9, 0.9))
+		f.run(time.Minute)
+	}
+	if held := f.copiesOn("n1"); held > 15 {
+		t.Errorf("after five rounds, n1 holds %d of 20 chains", held)
+	}
+}
+
+// The first hand-over of a low node goes to the fittest node, whichever chains that node holds.
+func TestS36FittestHolderFirst(t *testing.T) {
+	t.Parallel()
+	for fittest := 1; fittest <= 3; fittest++ {
+		f := newScoredFleet(t, 4)
+		f.configure(func(c *placement.Config) { c.EvictShare = 0.05 })
+		for _, other := range []placement.NodeID{"n2", "n3", "n4"} {
+			f.create(placement.Spec{}, string(other), 20, "n1", other)
+		}
+		f.run(20 * time.Second)
+		scores := []float64{0.1, 0.6, 0.6, 0.6}
+		scores[fittest] = 0.9
+		f.push(time.Hour, rowsOf("*", scores...))
+		f.decided = nil
+		f.run(5 * time.Minute)
+		handOvers := slices.DeleteFunc(f.decided, func(d placement.Decision) bool { return d.ScoredBy == "" })
+		if len(handOvers) == 0 || handOvers[0].To != placement.NodeID(fmt.Sprint("n", fittest+1)) {
+			t.Errorf("with the scores %v, the hand-overs are %v", scores, handOvers)
+		}
 	}
 }
 
 // A slightly low score that keeps sinking does not wait for an effect.
 func TestS36SinkingScore(t *testing.T) {
 	t.Parallel()
-	f := newRingFleet(t, 1)
+	f := newTakerFleet(t)
 	for minute := range 12 {
 		f.push(time.Hour, rowsOf("*", 0.48-0.015*float64(minute), 0.9, 0.9, 0.9))
 		f.run(time.Minute)
 	}
-	if held := f.copiesOn("n1"); held > 15 {
-		t.Errorf("after five rounds, n1 holds %d of 20 chains", held)
+	if held := f.copiesOn("n1"); held > 16 {
+		t.Errorf("after five rounds, n1 holds %d of 21 chains", held)
 	}
 }
 

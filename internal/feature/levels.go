@@ -65,7 +65,7 @@ const (
 	Unproven = 15 // a content beside an adopted upload does not expire
 	OnlyVote = 15 // the successor of the only voter demotes it; the log is unchanged
 
-	HalfOwned = 15 // rounds of hand-overs grow only when a node has given up half of what it owned
+	HalfOwned = 15 // if a node has just taken chains, its rounds of hand-overs grow later
 	DipScore  = 15 // a round remembers the score that caused it
 	SameTable = 15 // a flow knows whether the scores that caused it have changed
 

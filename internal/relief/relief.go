@@ -7,12 +7,15 @@
 // # Rounds for a user's score
 //
 // With evict_share below 1, a round is that share of the node's chains. It does not shrink or double while the node
-// stays low. A round of hand-overs is the share of the chains that the node owns. Once half of those are gone, and
-// five rounds, it is that of all its chains.
+// stays low. A round of hand-overs is the share of the chains that the node owns. After five rounds, it is that of
+// all its chains.
 //
-//   - A node that is below the floor by no more than the gap waits six minutes after each of its first four rounds,
-//     unless its score has risen or clearly fallen, or it has given up more than a fifth of its chains. It waits no
-//     more once a round has left the score as it was.
+//   - A node that has taken chains in a round within the last 30 minutes passes chains on more slowly, so that late
+//     scores do not chase them around. Its rounds of hand-overs grow only when half of what it owned is gone.
+//   - If such a node is below the floor by no more than the gap, it waits six minutes after each of its first four
+//     rounds. It does not if its score has risen or clearly fallen, if it has given up more than a fifth of its
+//     chains, or once a round has left the score as it was.
+//   - Under pushed scores, the chains that have the fittest other holder are handed over first.
 //   - A chain goes to the fittest node. That node has rounds, too: it takes its own share or that of the giver,
 //     whichever is larger.
 //   - After its rest, a node is refilled in such rounds. Clearing the table ends the rest.

@@ -18,10 +18,11 @@ const (
 )
 
 // ownersRounds returns for how many rounds hand-overs are the share of the chains that a node owns, which cause most
-// of its load. A node that is still low without half of them has another trouble. It goes on with the share of all
-// its chains, so that its copies do not wait for long.
-func ownersRounds(v *placement.View) float64 {
-	if v.FeatureLevel < feature.HalfOwned {
+// of its load. A node that is still low then has another trouble. It goes on with the share of all its chains, so that
+// its copies do not wait for long. But a node that has just taken chains is probably low because of them. Larger
+// rounds would overload the next node in turn, so they begin only when half of what it owned is gone.
+func ownersRounds(v *placement.View, n *placement.Node) float64 {
+	if v.FeatureLevel < feature.HalfOwned || !Keeps(v, n) {
 		return 5
 	}
 	return max(5, 0.5/v.Config.EvictShare)
@@ -50,7 +51,7 @@ func Chains(v *placement.View, node placement.NodeID, owners bool) int {
 func Give(v *placement.View, n *placement.Node, owners bool) (next placement.Relief, ok bool) {
 	moving := v.Usage(n.ID).MovesOut > 0
 	next = nextShare(v, n.Relief, Chains(v, n.ID, owners), moving)
-	if owners && float64(next.Number) > ownersRounds(v) {
+	if owners && float64(next.Number) > ownersRounds(v, n) {
 		next = nextShare(v, n.Relief, Chains(v, n.ID, false), moving)
 	}
 	return next, next.Given <= next.Size
@@ -100,11 +101,13 @@ func Keeps(v *placement.View, n *placement.Node) bool {
 	return Paced(v) && n.Intake.At > n.OperatorChangedAt && v.Now < n.Intake.At.Add(Rest)
 }
 
-// DipWaitsUntil is [WaitsUntil] for a node that is below the floor by no more than the gap. One round often ends
-// such a dip, but a late score does not show that yet. So the wait is three times as long. That applies only to the
-// first four rounds, and a fifth of the chains, so the time to empty a node that stays low grows by less than half.
-func DipWaitsUntil(r placement.Relief) placement.Time {
-	if r.ScoredBy != "" && r.Number <= 4 && 5*r.Number*r.Size <= r.Base {
+// DipWaitsUntil is [WaitsUntil] for a node that is below the floor by no more than the gap. If the node has just
+// taken chains, they are the likely cause. One round often ends such a dip, but a late score does not show that yet.
+// So the wait is three times as long, for the first four rounds and up to a fifth of the chains. A node that has
+// become low by itself may be broken, so it keeps the usual pace.
+func DipWaitsUntil(v *placement.View, n *placement.Node) placement.Time {
+	r := n.Relief
+	if Keeps(v, n) && r.ScoredBy != "" && r.Number <= 4 && 5*r.Number*r.Size <= r.Base {
 		return r.At.Add(3 * reliefWait)
 	}
 	return WaitsUntil(r)

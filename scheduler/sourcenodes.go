@@ -17,6 +17,8 @@ type sourceNodes struct {
 
 	lastExamined  nodeCopy // the copy that the stage examined last
 	examinedCount int
+
+	sizes *copySizes // nil until it is needed
 }
 
 // sourceNode is a node with its urgency when the stage began.
@@ -176,49 +178,6 @@ func (sources *sourceNodes) movableGroups(node placement.NodeID) []movableGroup 
 	return list
 }
 
-// sortGroups puts the groups that gain most first. Groups of equal gain take turns, in the order of their sizes.
-// Preferring cheap moves would send a table of small shards to the new nodes as a whole, and leave most of the data on
-// the old ones.
-func sortGroups(list []movableGroup, planned int) {
-	slices.SortFunc(list, func(a, b movableGroup) int {
-		return cmp.Or(cmp.Compare(b.gain, a.gain), cmp.Compare(a.firstChain.StoredBytes(), b.firstChain.StoredBytes()),
-			cmp.Compare(a.firstChain.ID, b.firstChain.ID))
-	})
-	for len(list) > 0 {
-		n := 1
-		for n < len(list) && list[n].gain == list[0].gain {
-			n++
-		}
-		if n > 1 {
-			takeTurns(list[:n], planned)
-		}
-		list = list[n:]
-	}
-}
-
-func countCopiesOf(groups []movableGroup) (copies int) {
-	for _, g := range groups {
-		copies += g.chains.Len()
-	}
-	return copies
-}
-
-// takeTurns rotates equally good groups, so that each comes first in proportion to its number of copies. It picks a
-// copy by Fibonacci hashing of a count that changes with each move, including those that the pass has only planned.
-// A hash of each group would not do: a group with a high hash would never move, and so would keep that hash.
-func takeTurns(groups []movableGroup, planned int) {
-	copies := countCopiesOf(groups)
-	turn := float64(copies-planned) / math.Phi
-	at := int((turn - math.Floor(turn)) * float64(copies))
-	for i, g := range groups {
-		at -= g.chains.Len()
-		if at < 0 {
-			copy(groups, slices.Concat(groups[i:], groups[:i]))
-			return
-		}
-	}
-}
-
 // scatterGroupSizeMin is the size at which a group of unequal copies is tried in scattered order, to avoid a bias
 // by chain id. Smaller groups are tried in id order, because the gain was estimated for their first copy.
 const scatterGroupSizeMin = 8
@@ -227,7 +186,7 @@ const scatterGroupSizeMin = 8
 func (sources *sourceNodes) movableCopies(node placement.NodeID) copySeq {
 	return func(yield func(placement.ChainID, *Class) bool) {
 		list := sources.movableGroups(node)
-		sortGroups(list, len(sources.p.decidedChains))
+		sources.sortGroups(node, list)
 		for _, x := range list {
 			order := x.chains.Scatter
 			equal := x.totalWeight == sources.p.view.WeightOn(x.firstChain, node)*int64(x.chains.Len())

@@ -432,18 +432,29 @@ events: [{at: 1m, add: {count: 1}}]`, c.events, c.users))
 }
 
 // A few large copies hold most of the data. New nodes take their share of them, so that the old disks are relieved.
+// The small copies do not wait for that.
 func TestJoinSharesLargeCopies(t *testing.T) {
 	for _, name := range []string{"archive", "videos"} {
-		r := play(t, fmt.Sprintf(`
+		for _, c := range []struct{ old, added, desired, largeMin, largeMax int }{
+			{3, 1, 1, 2, 4},
+			{3, 2, 1, 1, 3},
+			{3, 3, 1, 2, 2},
+			{4, 1, 3, 6, 8},
+		} {
+			scenario := fmt.Sprintf(`
 name: large
 tick: 5s
-nodes: [{count: 3}]
+nodes: [{count: %[1]d}]
 chains:
-  - {name: %s, count: 12, desired: 1, size: {fixed: 4GiB}}
-  - {name: small, count: 84, desired: 1, size: {fixed: 200MiB}}
-events: [{at: 1m, add: {count: 1}}]`, name))
-		if added := r.PerNode[3].Groups; added[name] < 2 || added[name] > 4 {
-			t.Errorf("the new node has %v, want about 3 of %s", added, name)
+  - {name: %[2]s, count: 12, desired: %[3]d, size: {fixed: 20GiB}}
+  - {name: small, count: 84, desired: %[3]d, size: {fixed: 200MiB}}
+events: [{at: 1m, add: {count: %[4]d}}]`, c.old, name, c.desired, c.added)
+			early := play(t, scenario+"\nduration: 6m").PerNode
+			for i, n := range play(t, scenario).PerNode {
+				if large := n.Groups[name]; large < c.largeMin || large > c.largeMax || 3*early[i].Copies < 2*n.Copies {
+					t.Errorf("%+v: node %d has %v after five minutes, and then %v", c, i+1, early[i].Groups, n.Groups)
+				}
+			}
 		}
 	}
 }

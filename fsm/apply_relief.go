@@ -61,9 +61,6 @@ func (t *tx) enforceEvictShare(d *placement.Decision) placement.Verdict {
 				d.To, to.Intake.Given)
 		}
 		given.ScoredBy = d.ScoredBy
-		if t.level >= feature.DipScore {
-			given.Score = relief.DipScore(from.Relief, given, d.ScoreFrom)
-		}
 		if !isHandOver {
 			given.Open++
 			taken.Open++
@@ -181,7 +178,7 @@ type reliefRecord struct {
 	Base     int    `cbor:"6,keyasint,omitempty"`
 	ScoredBy string `cbor:"7,keyasint,omitempty"`
 
-	Score placement.Score `cbor:"8,keyasint,omitempty"` // since feature level 15
+	Swings bool `cbor:"8,keyasint,omitempty"` // since feature level 15
 }
 
 type arrivalRecord struct {

@@ -111,16 +111,20 @@ func TestPacedNeedsItsLevel(t *testing.T) {
 	}
 }
 
-// The sixth round of hand-overs is a share of all the node's chains. If the node has just taken chains, the eleventh
-// is, except at level 14, whose logs must replay as before.
+// The sixth round of hand-overs is a share of all the node's chains, unless the node swings. Level 14 knows no swings,
+// because its logs must replay as before.
 func TestS36HandOverRoundsGrow(t *testing.T) {
 	for _, c := range []struct {
-		level, lastSmall int
-		sinceIntake      time.Duration
+		level       int
+		sinceIntake time.Duration
+		swung       bool
+		size        int
 	}{
-		{feature.HalfOwned - 1, 5, 20 * time.Minute},
-		{feature.HalfOwned, 10, 20 * time.Minute},
-		{feature.HalfOwned, 5, relief.Rest},
+		{feature.Swings - 1, time.Minute, false, 2},
+		{feature.Swings, time.Minute, false, 1},
+		{feature.Swings, 20 * time.Minute, true, 1},
+		{feature.Swings, 20 * time.Minute, false, 2},
+		{feature.Swings, relief.Rest, true, 2},
 	} {
 		r := newRigAt(t, c.level, "a")
 		for i := range 40 {
@@ -129,13 +133,11 @@ func TestS36HandOverRoundsGrow(t *testing.T) {
 		r.pass(time.Hour)
 		v := r.m.View().View
 		v.Config.EvictShare = 0.05
-		for done, want := range map[int]int{c.lastSmall - 1: 1, c.lastSmall: 2} {
-			n := *v.Node("a")
-			n.Relief = placement.Relief{At: v.Now.Add(-3 * time.Minute), Number: done}
-			n.Intake.At = v.Now.Add(-c.sinceIntake)
-			if next, _ := relief.Give(&v, &n, true); next.Size != want {
-				t.Errorf("%+v: round %d has the size %d, want %d", c, done+1, next.Size, want)
-			}
+		n := *v.Node("a")
+		n.Relief = placement.Relief{At: v.Now.Add(-3 * time.Minute), Number: 5, ScoredBy: "scorer x", Swings: c.swung}
+		n.Intake.At = v.Now.Add(-c.sinceIntake)
+		if next, _ := relief.Give(&v, &n, true); next.Size != c.size || next.Swings != (c.size == 1) {
+			t.Errorf("%+v: the sixth round is %+v", c, next)
 		}
 	}
 }

@@ -17,9 +17,9 @@ type Relief struct {
 	Base     int    // the number of chains from which Size was computed; see Config.EvictShare
 	ScoredBy string // the origin of the low score; see [Decision].ScoredBy
 
-	// Score is the low score that caused the round's last move, from feature level 15 on. It is 0 once a
-	// round has had no effect on the score.
-	Score Score
+	// Swings says that the node had given up chains, and taken others, shortly before this series of
+	// rounds. It is set from feature level 15 on.
+	Swings bool
 }
 
 // Arrival records a copy that moved to a node because its former node was overloaded.

@@ -64,11 +64,8 @@ func (r *ruling) roundAfterMove() (placement.Relief, bool) {
 // nextRoundAt returns the earliest start of the source node's next eviction round.
 func (r *ruling) nextRoundAt() placement.Time {
 	n := r.p.reservations.plannedNode(r.from)
-	last := n.Relief
-	showsEffect := r.score > last.Score
-	sinks := r.score < last.Score-r.gap/20 // by more than noise
-	if showsEffect || sinks || r.score < r.floor-r.gap {
-		return relief.WaitsUntil(last)
+	if r.score < r.floor-r.gap {
+		return relief.WaitsUntil(n.Relief)
 	}
 	return relief.DipWaitsUntil(r.p.view, n)
 }
@@ -97,7 +94,7 @@ func (p *pass) handsOverFirst(node NodeID) bool {
 // handOverCandidate is a chain whose owner may be below the floor.
 type handOverCandidate struct {
 	chain     *placement.Chain
-	bestScore placement.Score // among its holders
+	bestScore placement.Score // among its holders, whether or not they can take over now
 	hash      uint64          // breaks ties, so that the order of ids decides nothing
 }
 

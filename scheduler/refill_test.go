@@ -23,12 +23,16 @@ func newRingFleet(t *testing.T, copies int) *scoredFleet {
 	return f
 }
 
-// newTakerFleet returns a ring with one copy of each chain, in which n1 has just taken a chain from n2.
-func newTakerFleet(t *testing.T) *scoredFleet {
-	f := newRingFleet(t, 1)
-	f.push(time.Hour, rowsOf("*", 1, 0.1, 0.9, 0.9))
-	f.minutesUntil(func() bool { return f.copiesOn("n1") == 21 })
-	return f
+// passChain pushes scores that move one chain between two of the four nodes, and waits until the round is over.
+func (f *scoredFleet) passChain(from, to int) {
+	scores := []float64{0.9, 0.9, 0.9, 0.9}
+	scores[from-1] = 0.1
+	scores[to-1] = 1
+	f.push(time.Hour, rowsOf("*", scores...))
+	f.run(time.Minute)
+	scores[from-1] = 0.6
+	f.push(time.Hour, rowsOf("*", scores...))
+	f.run(round)
 }
 
 // minutesUntil returns how long it takes until done reports true. It gives up after five hours.
@@ -79,49 +83,44 @@ func TestS36TimesToEmptyAndRefill(t *testing.T) {
 	}
 }
 
-// A slight dip needs three rounds here. They follow each other at the usual pace if the score shows their effect at
-// once. If it is late, the node waits for it, and so gives up no more chains than it must.
+// Only a node that swings waits longer in a slight dip. One that has merely given or taken chains may be broken.
 func TestS36SlightDip(t *testing.T) {
 	t.Parallel()
-	for _, c := range []struct{ late, lowMinutes int }{{0, 6}, {5, 14}} {
-		f := newTakerFleet(t)
-		var held []int
-		low := 0
-		for minute := range 25 {
-			held = append(held, f.copiesOn("n1"))
-			if held[minute] > 18 {
-				low++
-			}
-			seen := held[max(minute-c.late, 0)]
-			f.push(time.Hour, rowsOf("*", 1.24-0.04*float64(seen), 0.9, 0.9, 0.9))
+	for name, c := range map[string]struct {
+		passes [][2]int
+		score  float64
+		rounds int
+	}{
+		"calm":             {nil, 0.4, 5},
+		"gave":             {[][2]int{{1, 2}}, 0.4, 5},
+		"took":             {[][2]int{{2, 1}}, 0.4, 5},
+		"swings":           {[][2]int{{1, 2}, {3, 1}}, 0.4, 2},
+		"swings, very low": {[][2]int{{1, 2}, {3, 1}}, 0.1, 5},
+	} {
+		f := newRingFleet(t, 1)
+		for _, nodes := range c.passes {
+			f.passChain(nodes[0], nodes[1])
+		}
+		before := f.copiesOn("n1")
+		for minute := range 10 {
+			f.push(time.Hour, rowsOf("*", c.score-0.001*float64(minute%4), 0.9, 0.9, 0.9))
 			f.run(time.Minute)
 		}
-		if low > c.lowMinutes || f.copiesOn("n1") != 18 {
-			t.Errorf("with scores %d minutes late, n1 holds %v", c.late, held)
+		if given := before - f.copiesOn("n1"); given != c.rounds {
+			t.Errorf("%s: n1 gives up %d chains in ten minutes, want %d", name, given, c.rounds)
 		}
 	}
 }
 
-// A slightly low score that the first round has not changed gets no second long wait.
-func TestS36ConstantDip(t *testing.T) {
-	t.Parallel()
-	f := newTakerFleet(t)
-	f.push(time.Hour, rowsOf("*", 0.4, 0.9, 0.9, 0.9))
-	if took := f.minutesUntil(func() bool { return f.copiesOn("n1") <= 16 }); took > 14 {
-		t.Errorf("five rounds take %d minutes", took)
-	}
-}
-
-// A node that has become slightly low by itself keeps the usual pace, also if its score is noisy.
-func TestS36NoisyDip(t *testing.T) {
+// A node that swings, and then stays low, needs less than half as long again as the usual 45 minutes.
+func TestS36SwingEnds(t *testing.T) {
 	t.Parallel()
 	f := newRingFleet(t, 1)
-	for minute := range 10 {
-		f.push(time.Hour, rowsOf("*", 0.4-0.001*float64(minute%4), 0.9, 0.9, 0.9))
-		f.run(time.Minute)
-	}
-	if held := f.copiesOn("n1"); held > 15 {
-		t.Errorf("after five rounds, n1 holds %d of 20 chains", held)
+	f.passChain(1, 2)
+	f.passChain(3, 1)
+	f.push(12*time.Hour, rowsOf("*", 0.4, 0.9, 0.9, 0.9))
+	if took := f.minutesUntil(func() bool { return f.copiesOn("n1") == 0 }); took > 67 {
+		t.Errorf("n1 is empty after %d minutes", took)
 	}
 }
 
@@ -144,19 +143,6 @@ func TestS36FittestHolderFirst(t *testing.T) {
 		if len(handOvers) == 0 || handOvers[0].To != placement.NodeID(fmt.Sprint("n", fittest+1)) {
 			t.Errorf("with the scores %v, the hand-overs are %v", scores, handOvers)
 		}
-	}
-}
-
-// A slightly low score that keeps sinking does not wait for an effect.
-func TestS36SinkingScore(t *testing.T) {
-	t.Parallel()
-	f := newTakerFleet(t)
-	for minute := range 12 {
-		f.push(time.Hour, rowsOf("*", 0.48-0.015*float64(minute), 0.9, 0.9, 0.9))
-		f.run(time.Minute)
-	}
-	if held := f.copiesOn("n1"); held > 16 {
-		t.Errorf("after five rounds, n1 holds %d of 21 chains", held)
 	}
 }
 

@@ -65,8 +65,7 @@ const (
 	Unproven = 15 // a content beside an adopted upload does not expire
 	OnlyVote = 15 // the successor of the only voter demotes it; the log is unchanged
 
-	HalfOwned = 15 // if a node has just taken chains, its rounds of hand-overs grow later
-	DipScore  = 15 // a round remembers the score that caused it
+	Swings    = 15 // a round remembers that its node swings, and then does not grow
 	SameTable = 15 // a flow knows whether the scores that caused it have changed
 
 	Abandoned = 15 // a first copy that was called off is not adopted beside another one

@@ -57,11 +57,12 @@ func (r Refill) unevenUntil(v *placement.View) placement.Time {
 	gaveMany := recovers && given.Number > 1 && 5*given.Number*given.Size > given.Base
 	isBetter := r.ToScore > r.FromScore && r.ToScore >= min(r.Floor, r.FromScore)+r.Gap
 	hasRoom := recovers && (isBetter || r.ToScore >= min(r.Floor+2*r.Gap, placement.ScoreOne))
+	needsRoom := r.FromScore < min(r.ToScore, r.Floor+r.Gap) // or else it can take no more from a low node
 	switch {
 	case v.Loads.Chains != nil || gaveMany || hasRoom:
 	case recovers && r.Fill >= 0.8: // the round explains no larger lack, as after a restart
 		return given.At.Add(Memory)
-	case r.From.Intake.At > r.From.OperatorChangedAt && r.Fill >= 0.9:
+	case r.From.Intake.At > r.From.OperatorChangedAt && r.Fill >= 0.9 && !needsRoom:
 		return r.From.Intake.At.Add(Memory)
 	}
 	return placement.Never

@@ -21,3 +21,16 @@ func TestRoundExplainsOnlySmallLack(t *testing.T) {
 		}
 	}
 }
+
+// A node keeps the chains that it took in a round, unless they have brought it near the floor, and another is fitter.
+func TestTakerNearFloorPassesChainsOn(t *testing.T) {
+	v := &placement.View{FeatureLevel: feature.Latest}
+	taker := &placement.Node{Intake: placement.Relief{At: 1}}
+	for score, held := range map[placement.Score]bool{750_000: true, 650_000: false} {
+		r := Refill{From: taker, FromScore: score, To: new(placement.Node), ToScore: 800_000, Fill: 0.95}
+		r.Floor, r.Gap = 500_000, 200_000
+		if until := r.unevenUntil(v); (until != placement.Never) != held {
+			t.Errorf("with the score %v, the node keeps its chains until %v", score, until)
+		}
+	}
+}

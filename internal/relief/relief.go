@@ -10,11 +10,9 @@
 // stays low. A round of hand-overs is the share of the chains that the node owns. After five rounds, it is that of
 // all its chains.
 //
-//   - A node that has taken chains in a round within the last 30 minutes passes chains on more slowly, so that late
-//     scores do not chase them around. Its rounds of hand-overs grow only when half of what it owned is gone.
-//   - If such a node is below the floor by no more than the gap, it waits six minutes after each of its first four
-//     rounds. It does not if its score has risen or clearly fallen, if it has given up more than a fifth of its
-//     chains, or once a round has left the score as it was.
+//   - A node swings if it gives up chains, takes some in a round, and is low again, all within 30 minutes. Until 30
+//     minutes after it took them, its rounds of hand-overs do not grow. If it is below the floor by no more than the
+//     gap, it also waits six minutes after each round.
 //   - Under pushed scores, the chains that have the fittest other holder are handed over first.
 //   - A chain goes to the fittest node. That node has rounds, too: it takes its own share or that of the giver,
 //     whichever is larger.
@@ -25,7 +23,8 @@
 //     differ. It fills the giver only to 80 % of the mean, and passes the taker's chains only to nodes below 90 %
 //     of the mean. A node that has given up over a fifth of its chains, in more than one round, is refilled fully.
 //     So is one that scores 1, or twice the gap above the floor. A node that scores higher than the chain's node
-//     only needs to be the gap above that node, or above the floor.
+//     only needs to be the gap above that node, or above the floor. A taker that is within the gap of the floor
+//     may pass chains to any fitter node.
 //   - The last two rules do not hold back a node that has no pushed score, and has not lately lost one.
 package relief
 

@@ -17,16 +17,10 @@ const (
 	ByScorer = "scorer "
 )
 
-// ownersRounds returns for how many rounds hand-overs are the share of the chains that a node owns, which cause most
-// of its load. A node that is still low then has another trouble. It goes on with the share of all its chains, so that
-// its copies do not wait for long. But a node that has just taken chains is probably low because of them. Larger
-// rounds would overload the next node in turn, so they begin only when half of what it owned is gone.
-func ownersRounds(v *placement.View, n *placement.Node) float64 {
-	if v.FeatureLevel < feature.HalfOwned || !Keeps(v, n) {
-		return 5
-	}
-	return max(5, 0.5/v.Config.EvictShare)
-}
+// ownersRounds is for how many rounds hand-overs are the share of the chains that a node owns, which cause most of
+// its load. A node that is still low then has another trouble, unless it swings. It goes on with the share of all its
+// chains, so that its copies do not wait for long.
+const ownersRounds = 5
 
 // Paced reports whether users' scores take chains from a node in rounds.
 func Paced(v *placement.View) bool {
@@ -51,9 +45,10 @@ func Chains(v *placement.View, node placement.NodeID, owners bool) int {
 func Give(v *placement.View, n *placement.Node, owners bool) (next placement.Relief, ok bool) {
 	moving := v.Usage(n.ID).MovesOut > 0
 	next = nextShare(v, n.Relief, Chains(v, n.ID, owners), moving)
-	if owners && float64(next.Number) > ownersRounds(v, n) {
+	if owners && next.Number > ownersRounds && !swings(v, n) {
 		next = nextShare(v, n.Relief, Chains(v, n.ID, false), moving)
 	}
+	next.Swings = swings(v, n)
 	return next, next.Given <= next.Size
 }
 
@@ -101,26 +96,23 @@ func Keeps(v *placement.View, n *placement.Node) bool {
 	return Paced(v) && n.Intake.At > n.OperatorChangedAt && v.Now < n.Intake.At.Add(Rest)
 }
 
-// DipWaitsUntil is [WaitsUntil] for a node that is below the floor by no more than the gap. If the node has just
-// taken chains, they are the likely cause. One round often ends such a dip, but a late score does not show that yet.
-// So the wait is three times as long, for the first four rounds and up to a fifth of the chains. A node that has
-// become low by itself may be broken, so it keeps the usual pace.
-func DipWaitsUntil(v *placement.View, n *placement.Node) placement.Time {
-	r := n.Relief
-	if Keeps(v, n) && r.ScoredBy != "" && r.Number <= 4 && 5*r.Number*r.Size <= r.Base {
-		return r.At.Add(3 * reliefWait)
-	}
-	return WaitsUntil(r)
+// swings reports whether n has given up chains, has taken those of another low node, and is now low again, all within
+// its rest. Then scores are chasing chains around, probably because they are late, and quick rounds would only overload
+// the next node. Any other low node may be broken, so nothing slows it down. A swing ends when [Keeps] does.
+func swings(v *placement.View, n *placement.Node) bool {
+	last := n.Relief
+	begins := last.ScoredBy != "" && n.Intake.At > last.At && v.Now < last.At.Add(Rest)
+	continues := last.Swings && v.Now < last.At.Add(reliefSpan)
+	return v.FeatureLevel >= feature.Swings && Keeps(v, n) && (begins || continues)
 }
 
-// DipScore returns the score that a round remembers after a move, so that the next round can wait for it to change.
-// It is 0 once a round has left the score as it was. The score may be a constant, so no later round waits.
-func DipScore(before, after placement.Relief, score placement.Score) placement.Score {
-	unchanged := after.Given == 1 && score == before.Score
-	if after.Number > 1 && (unchanged || before.Score == 0) {
-		return 0
+// DipWaitsUntil is [WaitsUntil] for a node that is below the floor by no more than the gap. One round often ends such a
+// dip, but a late score does not show that yet. So a node that swings waits three times as long.
+func DipWaitsUntil(v *placement.View, n *placement.Node) placement.Time {
+	if n.Relief.Swings && Keeps(v, n) {
+		return n.Relief.At.Add(3 * reliefWait)
 	}
-	return score
+	return WaitsUntil(n.Relief)
 }
 
 // withdrawn reports whether a user's score has called for a round, and an operator has since cleared its table, or

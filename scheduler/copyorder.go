@@ -6,6 +6,7 @@ import (
 	"math/bits"
 	"slices"
 
+	"github.com/holdfast-cluster/holdfast/internal/chainset"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -22,7 +23,7 @@ func (sources *sourceNodes) sortGroups(node NodeID, list []movableGroup) {
 			n++
 		}
 		if n > 1 {
-			takeTurns(sources.surplusFirst(node, list[:n]), len(sources.p.decidedChains))
+			takeTurns(node, sources.wantedSizeFirst(node, list[:n]), len(sources.p.decidedChains))
 		}
 		list = list[n:]
 	}
@@ -36,11 +37,12 @@ func countCopiesOf(groups []movableGroup) (copies int) {
 }
 
 // takeTurns rotates equally good groups, so that over many moves each comes first in proportion to its number of
-// copies. It picks a copy by Fibonacci hashing of a count that changes with each move, also with a planned one.
+// copies. It picks a copy by Fibonacci hashing of a count that changes with each move that the node makes or plans.
 // A hash of each group would not do: a group with a high hash would never move, and so would keep that hash.
-func takeTurns(groups []movableGroup, planned int) {
+func takeTurns(node NodeID, groups []movableGroup, planned int) {
 	copies := countCopiesOf(groups)
-	turn := float64(copies-planned) / math.Phi
+	phase := float64(chainset.Hash(ChainID(node))) / (1 << 64) // or all equal nodes would pick the same group
+	turn := phase + float64(copies-planned)/math.Phi
 	at := int((turn - math.Floor(turn)) * float64(copies))
 	for i, g := range groups {
 		at -= g.chains.Len()
@@ -51,13 +53,13 @@ func takeTurns(groups []movableGroup, planned int) {
 	}
 }
 
-// surplusFirst moves some of a node's equally good groups to the front, and returns them: those of the smallest size
-// class of which the node has more than its share. If there is no such class, it returns all. The groups must be
-// sorted by size.
+// wantedSizeFirst moves some of a node's equally good groups to the front, and returns them: those of the smallest
+// size class that the node can spare, and that the emptiest nodes lack. If there is no such class, it returns all.
+// The groups must be sorted by size.
 //
-// So a new node gets its share of each size, and the small copies first. They even out most of the load in minutes,
-// whereas a few large copies would use up the node's budget of moves for hours.
-func (sources *sourceNodes) surplusFirst(node NodeID, groups []movableGroup) []movableGroup {
+// So a new node gets about its share of each size, and the small copies first. They even out most of the load in
+// minutes, whereas a few large copies would use up the node's budget of moves for hours.
+func (sources *sourceNodes) wantedSizeFirst(node NodeID, groups []movableGroup) []movableGroup {
 	classAt := func(i int) int { return sizeClassOf(groups[i].firstChain) }
 	isConfined := func(g movableGroup) bool { return len(g.firstChain.Spec.Require)+len(g.firstChain.Spec.Prefer) > 0 }
 	if classAt(0) == classAt(len(groups)-1) || slices.ContainsFunc(groups, isConfined) {
@@ -66,13 +68,17 @@ func (sources *sourceNodes) surplusFirst(node NodeID, groups []movableGroup) []m
 	if sources.sizes == nil {
 		sources.sizes = countCopySizes(sources.p)
 	}
-	for first, end := 0, 0; first < len(groups); first = end {
-		for end < len(groups) && classAt(end) == classAt(first) {
-			end++
-		}
-		if sources.sizes.hasSurplus(node, classAt(first)) {
-			copy(groups, slices.Concat(groups[first:end], groups[:first]))
-			return groups[:end-first]
+	sources.sizes.countNewDecisions()
+	// Balancing stops a little before the loads are equal, so the large copies must not wait for the last small ones.
+	for _, part := range []float64{0.9, 1} {
+		for first, end := 0, 0; first < len(groups); first = end {
+			for end < len(groups) && classAt(end) == classAt(first) {
+				end++
+			}
+			if sources.sizes.isWanted(node, classAt(first), part) {
+				copy(groups, slices.Concat(groups[first:end], groups[:first]))
+				return groups[:end-first]
+			}
 		}
 	}
 	return groups
@@ -87,8 +93,11 @@ func sizeClassOf(c *placement.Chain) int {
 type copySizes struct {
 	p       *pass
 	total   map[int]int
-	staying map[sizeOnNode]int // without the copies that open moves take away
+	planned map[sizeOnNode]int // as if all moves had completed
 	shareOf map[NodeID]float64 // the fraction of all copies that a node should have
+
+	receivers        []NodeID
+	decisionsCounted int
 }
 
 type sizeOnNode struct {
@@ -97,11 +106,11 @@ type sizeOnNode struct {
 }
 
 func countCopySizes(p *pass) *copySizes {
-	s := &copySizes{p: p, total: map[int]int{}, staying: map[sizeOnNode]int{}, shareOf: fairFractions(p)}
+	s := &copySizes{p: p, total: map[int]int{}, planned: map[sizeOnNode]int{}, shareOf: fairFractions(p)}
 	add := func(node NodeID, c *placement.Chain, copies int) {
 		class := sizeClassOf(c)
 		s.total[class] += copies
-		s.staying[sizeOnNode{node, class}] += copies
+		s.planned[sizeOnNode{node, class}] += copies
 	}
 	for _, node := range p.index.nodes.ids {
 		index := p.index.copiesOn[node]
@@ -124,6 +133,7 @@ func countCopySizes(p *pass) *copySizes {
 			}
 		}
 	}
+	s.receivers = s.findReceivers()
 	return s
 }
 
@@ -146,18 +156,39 @@ func fairFractions(p *pass) map[NodeID]float64 {
 	return fractions
 }
 
-// surplusMargin is by how much a node may exceed its share of a size class. Balancing stops a little before the loads
-// are equal, so without a margin it could stop before the large copies have had their turn.
-const surplusMargin = 1.03
+// findReceivers returns the nodes that balancing will probably fill: those whose load is nearer to the lowest one than
+// to the mean.
+func (s *copySizes) findReceivers() []NodeID {
+	nodes := slices.DeleteFunc(slices.Clone(s.p.index.nodes.openNodes), func(id NodeID) bool { return s.shareOf[id] == 0 })
+	loadPerShare := func(id NodeID) float64 { return float64(s.p.reservations.Load(id)) / s.shareOf[id] }
+	least, mean := math.Inf(1), 0.0
+	for _, id := range nodes {
+		least = min(least, loadPerShare(id))
+		mean += s.shareOf[id] * loadPerShare(id)
+	}
+	return slices.DeleteFunc(nodes, func(id NodeID) bool { return loadPerShare(id) > (least+mean)/2 })
+}
 
-// hasSurplus reports whether the node has more than its share of a size class, after the moves of this pass.
-func (s *copySizes) hasSurplus(node NodeID, class int) bool {
-	copies := s.staying[sizeOnNode{node, class}]
-	for i := range s.p.plan.Decisions {
-		d := &s.p.plan.Decisions[i]
-		if d.Kind == placement.KindOpenMove && d.From == node && sizeClassOf(s.p.view.Chain(d.Chain)) == class {
-			copies--
+// countNewDecisions applies the moves that the pass has planned since the last call.
+func (s *copySizes) countNewDecisions() {
+	for ; s.decisionsCounted < len(s.p.plan.Decisions); s.decisionsCounted++ {
+		if d := &s.p.plan.Decisions[s.decisionsCounted]; d.Kind == placement.KindOpenMove {
+			class := sizeClassOf(s.p.view.Chain(d.Chain))
+			s.planned[sizeOnNode{d.From, class}]--
+			s.planned[sizeOnNode{d.To, class}]++
 		}
 	}
-	return float64(copies) > math.Round(surplusMargin*s.shareOf[node]*float64(s.total[class]))
+}
+
+// isWanted reports whether the source has more than its share of a size class, and the receivers have less than the
+// given part of theirs.
+func (s *copySizes) isWanted(source NodeID, class int, part float64) bool {
+	surplus := func(node NodeID, part float64) float64 {
+		return float64(s.planned[sizeOnNode{node, class}]) - part*s.shareOf[node]*float64(s.total[class])
+	}
+	lack := 0.0
+	for _, id := range s.receivers {
+		lack -= surplus(id, part)
+	}
+	return surplus(source, 1) > 0 && lack >= 0.5
 }

@@ -98,7 +98,8 @@ func Keeps(v *placement.View, n *placement.Node) bool {
 
 // swings reports whether n has given up chains, has taken those of another low node, and is now low again, all within
 // its rest. Then scores are chasing chains around, probably because they are late, and quick rounds would only overload
-// the next node. Any other low node may be broken, so nothing slows it down. A swing ends when [Keeps] does.
+// the next node. Any other low node may be broken, so nothing slows it down. A swing ends when [Keeps] does,
+// or after reliefSpan without a round.
 func swings(v *placement.View, n *placement.Node) bool {
 	last := n.Relief
 	begins := last.ScoredBy != "" && n.Intake.At > last.At && v.Now < last.At.Add(Rest)

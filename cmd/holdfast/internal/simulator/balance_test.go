@@ -435,20 +435,23 @@ events: [{at: 1m, add: {count: 1}}]`, c.events, c.users))
 // The small copies do not wait for that.
 func TestJoinSharesLargeCopies(t *testing.T) {
 	for _, name := range []string{"archive", "videos"} {
-		for _, c := range []struct{ old, added, desired, largeMin, largeMax int }{
-			{3, 1, 1, 2, 4},
-			{3, 2, 1, 1, 3},
-			{3, 3, 1, 2, 2},
-			{4, 1, 3, 6, 8},
+		for _, c := range []struct{ old, added, large, small, desired, largeMin, largeMax int }{
+			{3, 1, 12, 84, 1, 2, 4},
+			{3, 2, 12, 84, 1, 2, 3},
+			{3, 3, 12, 84, 1, 2, 2},
+			{4, 1, 12, 84, 3, 6, 8},
+			{12, 1, 24, 168, 3, 5, 6},
+			{20, 1, 8, 400, 1, 0, 1},
+			{20, 1, 20, 400, 1, 0, 1},
 		} {
 			scenario := fmt.Sprintf(`
 name: large
 tick: 5s
 nodes: [{count: %[1]d}]
 chains:
-  - {name: %[2]s, count: 12, desired: %[3]d, size: {fixed: 20GiB}}
-  - {name: small, count: 84, desired: %[3]d, size: {fixed: 200MiB}}
-events: [{at: 1m, add: {count: %[4]d}}]`, c.old, name, c.desired, c.added)
+  - {name: %[2]s, count: %[5]d, desired: %[3]d, size: {fixed: 20GiB}}
+  - {name: small, count: %[6]d, desired: %[3]d, size: {fixed: 200MiB}}
+events: [{at: 1m, add: {count: %[4]d}}]`, c.old, name, c.desired, c.added, c.large, c.small)
 			early := play(t, scenario+"\nduration: 6m").PerNode
 			for i, n := range play(t, scenario).PerNode {
 				if large := n.Groups[name]; large < c.largeMin || large > c.largeMax || 3*early[i].Copies < 2*n.Copies {

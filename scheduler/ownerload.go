@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/internal/chainset"
+	"github.com/holdfast-cluster/holdfast/internal/relief"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -312,6 +313,9 @@ func (l *ownerBalancer) starvedNodes() map[NodeID]bool {
 		if l.capacitiesDiffer {
 			starved[node] = true
 			continue
+		}
+		if relief.Recovers(l.view, l.view.Node(node)) {
+			continue // hand-overs would use up the rounds in which its copies return, many with their ownership
 		}
 		seen := 0
 		l.view.ChainsOn(node, func(c *placement.Chain, _ *placement.Holder) bool {

@@ -2,6 +2,7 @@ package scheduler_test
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -56,7 +57,7 @@ func (f *scoredFleet) explainNode(node placement.NodeID) string {
 }
 
 // A node that stays a little below the floor is emptied, and is refilled fully once it has recovered, also if the
-// good scores differ. The table has the figures of release 0.5.0. Emptying takes no longer than that.
+// good scores differ. The table has the figures of release 0.5.0. Neither step takes longer than that.
 func TestS36TimesToEmptyAndRefill(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -76,9 +77,26 @@ func TestS36TimesToEmptyAndRefill(t *testing.T) {
 		f.push(12*time.Hour, rowsOf("*", c.recovered, 0.9, 0.9, 0.9))
 		refill := f.minutesUntil(func() bool { return f.copiesOn("n1") >= c.held && f.owners(1)[0] >= c.owned })
 		t.Logf("%+v: empty after %d minutes, refilled after %d", c, empty, refill)
-		if empty > c.empty || 2*refill > 3*c.refill {
+		if empty > c.empty || refill > c.refill {
 			t.Errorf("%+v: empty after %d minutes; %d minutes later it holds %d chains, and owns %d",
 				c, empty, refill, f.copiesOn("n1"), f.owners(1)[0])
+		}
+	}
+}
+
+// The chains of a broken node are spread evenly, although noise makes another node the fittest in each round.
+func TestS36NoiseDoesNotPileUpChains(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(3) {
+		f := newRingFleet(t, 1)
+		rng := rand.New(rand.NewPCG(seed, 0))
+		good := func() float64 { return 0.78 + 0.04*rng.Float64() }
+		for range 60 {
+			f.push(time.Hour, rowsOf("*", 0.4, good(), good(), good()))
+			f.run(time.Minute)
+		}
+		if owned := f.owners(4); owned[0] > 0 || slices.Max(owned) > 28 {
+			t.Errorf("seed %d: the nodes own %v chains", seed, owned)
 		}
 	}
 }

@@ -52,17 +52,19 @@ func (r Refill) Hold(v *placement.View) (Hold, placement.Time) {
 // then its chains are heavier, and equal numbers would make it low again. But a node that had to give up over a fifth
 // of its chains had another trouble, and is refilled fully. So is one whose score shows that it has room to spare. And
 // measured loads know more than a count.
+//
+// The taker n2 may always pass chains to a fitter node. Otherwise noise in the scores would decide how the chains of a
+// broken node are spread.
 func (r Refill) unevenUntil(v *placement.View) placement.Time {
 	given, recovers := r.To.Relief, Recovers(v, r.To)
 	gaveMany := recovers && given.Number > 1 && 5*given.Number*given.Size > given.Base
 	isBetter := r.ToScore > r.FromScore && r.ToScore >= min(r.Floor, r.FromScore)+r.Gap
 	hasRoom := recovers && (isBetter || r.ToScore >= min(r.Floor+2*r.Gap, placement.ScoreOne))
-	needsRoom := r.FromScore < min(r.ToScore, r.Floor+r.Gap) // or else it can take no more from a low node
 	switch {
 	case v.Loads.Chains != nil || gaveMany || hasRoom:
 	case recovers && r.Fill >= 0.8: // the round explains no larger lack, as after a restart
 		return given.At.Add(Memory)
-	case r.From.Intake.At > r.From.OperatorChangedAt && r.Fill >= 0.9 && !needsRoom:
+	case r.From.Intake.At > r.From.OperatorChangedAt && r.Fill >= 0.9 && r.ToScore < r.FromScore:
 		return r.From.Intake.At.Add(Memory)
 	}
 	return placement.Never

@@ -22,11 +22,11 @@ func TestRoundExplainsOnlySmallLack(t *testing.T) {
 	}
 }
 
-// A node keeps the chains that it took in a round, unless they have brought it near the floor, and another is fitter.
-func TestTakerNearFloorPassesChainsOn(t *testing.T) {
+// A node keeps the chains that it took in a round, unless the other node is fitter.
+func TestTakerPassesChainsToFitterNode(t *testing.T) {
 	v := &placement.View{FeatureLevel: feature.Latest}
 	taker := &placement.Node{Intake: placement.Relief{At: 1}}
-	for score, held := range map[placement.Score]bool{750_000: true, 650_000: false} {
+	for score, held := range map[placement.Score]bool{850_000: true, 750_000: false} {
 		r := Refill{From: taker, FromScore: score, To: new(placement.Node), ToScore: 800_000, Fill: 0.95}
 		r.Floor, r.Gap = 500_000, 200_000
 		if until := r.unevenUntil(v); (until != placement.Never) != held {

@@ -23,8 +23,8 @@
 //     differ. It fills the giver only to 80 % of the mean, and passes the taker's chains only to nodes below 90 %
 //     of the mean. A node that has given up over a fifth of its chains, in more than one round, is refilled fully.
 //     So is one that scores 1, or twice the gap above the floor. A node that scores higher than the chain's node
-//     only needs to be the gap above that node, or above the floor. The limit of 90 % does not apply if the
-//     taker is within the gap of the floor, and the other node is fitter.
+//     only needs to be the gap above that node, or above the floor. The limit of 90 % does not apply to a
+//     node that is fitter than the taker.
 //   - The last two rules do not hold back a node that has no pushed score, and has not lately lost one.
 package relief
 

@@ -96,7 +96,7 @@ func Keeps(v *placement.View, n *placement.Node) bool {
 	return Paced(v) && n.Intake.At > n.OperatorChangedAt && v.Now < n.Intake.At.Add(Rest)
 }
 
-// swings reports whether n has given up chains, has taken those of another low node, and is now low again, all within
+// swings reports whether n, which must be low, has given up chains and then taken those of another low node, all within
 // its rest. Then scores are chasing chains around, probably because they are late, and quick rounds would only overload
 // the next node. Any other low node may be broken, so nothing slows it down. A swing ends when [Keeps] does,
 // or after reliefSpan without a round.

@@ -77,6 +77,7 @@ const (
 	opRenewScores
 	opClearScores
 	opSetLosses
+	opSetMajorityZone
 )
 
 func (*Genesis) kind() opKind          { return opGenesis }
@@ -200,6 +201,7 @@ var operations = [...]operation{ //nolint:gochecknoglobals // never changes; a f
 	opRenewScores:          handledBy((*tx).renewScores),
 	opClearScores:          handledBy((*tx).clearScores),
 	opSetLosses:            handledBy((*tx).setLosses),
+	opSetMajorityZone:      handledBy((*tx).setMajorityZone),
 }
 
 // operationOf returns the operation of that kind. It returns false if this build does not

@@ -83,6 +83,8 @@ type headerRecord struct {
 	Scores    int          `cbor:"31,keyasint,omitempty"`
 
 	Flows []Flow `cbor:"32,keyasint,omitempty"` // since feature level 14
+
+	MajorityZone *string `cbor:"33,keyasint,omitzero"` // since feature level 15
 }
 
 func (v *View) header() headerRecord {
@@ -107,8 +109,9 @@ func (v *View) header() headerRecord {
 		Owners: owners, LeaseMax: v.LeaseMax, Stretched: v.LeasesStretched, Loads: loads, LoadUnit: v.Loads.Unit,
 		Pasts: v.versions.byChain.Len(), Recovered: v.versions.recoveries, Pools: v.pools.header(v.PoolsHeld),
 		Churn: v.churn, UnitLead: v.Averages.Unit - v.Loads.Unit, Assigned: v.Assigned, Variation: v.Averages.Variation,
-		Flows:  v.scoreFlows,
-		Scores: len(v.Scores),
+		Flows:        v.scoreFlows,
+		Scores:       len(v.Scores),
+		MajorityZone: v.majorityZone,
 	}
 }
 

@@ -359,6 +359,7 @@ func (s *state) setHeader(h *headerRecord) error {
 	s.owners.leasesStretched = h.Stretched
 	s.churn = h.Churn
 	s.scoreFlows = h.Flows
+	s.majorityZone = h.MajorityZone
 	s.forcedMoves = convert(h.Forced, func(f forcedRecord) placement.Forced { return placement.Forced(f) })
 	s.changes = ring[Change]{}
 	s.changesSince = s.rev // changes before a snapshot are not kept: readers must list again

@@ -105,6 +105,7 @@ func samples() []Body {
 		&PutScores{"probe", time.Minute, rowsRecord{[]string{"c1", "n1"}, [][4]uint32{{1, 2, 3, 42}}}},
 		&RenewScores{"probe", time.Minute, []byte{44}}, &ClearScores{"probe"},
 		&SetLosses{"p", &lossesRecord{1, []lapseRecord{{34, "pod", 2, 45}}, 3, []string{"pod"}, 46}},
+		&SetMajorityZone{new("a")},
 	}
 }
 

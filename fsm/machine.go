@@ -62,6 +62,7 @@ type View struct {
 	pools        *poolTable // nil if the pool table is empty
 	churn        churnBuckets
 	scoreFlows   []Flow
+	majorityZone *string
 	changesSince placement.Revision
 	timersUntil  placement.Time
 	chainMemory  int64

@@ -36,6 +36,7 @@ type state struct {
 	repairPause    *placement.RepairPause
 	restoreGuard   []placement.NodeID // nodes whose inventory the restore guard waits for; nil = no guard
 	forcedMoves    []placement.Forced
+	majorityZone   *string            // see SetMajorityZone
 	assignedCopies uint64             // how many missing copies have been assigned, from feature level 13 on
 	lastSweep      placement.Time     // the last second of cluster time in which sweepExpired ran
 	changesSince   placement.Revision // changes holds every change after this revision
@@ -99,6 +100,7 @@ func (s *state) immutableView() *View {
 		tombstones: s.tombstones.Copy(), requests: s.requests.Copy(), versions: s.versions.copy(),
 		changesSince: s.changesSince, timersUntil: s.timersUntil, chainMemory: s.chainMemory, superseded: make(chan struct{}),
 	}
+	v.majorityZone = s.majorityZone
 	v.churn = s.churn
 	v.scoreFlows = s.scoreFlows
 	v.Chains, v.Nodes = s.chains.Copy(), s.nodes.Copy()

@@ -199,3 +199,75 @@ func TestTwoVotersOfZoneRestart(t *testing.T) {
 		wantVoting(t, c, want...)
 	})
 }
+
+// votesInFirstZone counts the voters with odd numbers, which are in the first of two zones.
+func votesInFirstZone(c *testcluster.Cluster) int {
+	return len(slices.DeleteFunc(voting(c), func(i int) bool { return i%2 == 0 }))
+}
+
+// S16: a restart looks like a move to the other zone until the nodes return. Then their zone gets its majority back.
+func TestMajorityReturnsAfterRestart(t *testing.T) {
+	t.Parallel()
+	for name, order := range map[string][]int{"zone": {1, 3, 5}, "cluster": {1, 3, 5, 2, 4, 6}} {
+		for _, gap := range []time.Duration{100 * time.Millisecond, 3 * time.Second} {
+			t.Run(fmt.Sprint(name, "/", gap), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					c := testcluster.Start(t, testcluster.Options{Nodes: 6, Zones: []string{"a", "b"}})
+					c.Advance(20 * time.Second)
+					restartTogether(c, gap, order...)
+					c.Advance(30 * time.Second)
+					if votesInFirstZone(c) != 3 || len(voting(c)) != 5 {
+						t.Fatalf("the voters are %v, want five with n1, n3 and n5", voting(c))
+					}
+
+					// An operator can still move the majority for good.
+					drainEmpty(t, c, 1)
+					c.Advance(5 * time.Second)
+					if _, err := c.Client().Uncordon(t.Context(), "n1", "test"); err != nil {
+						t.Fatal(err)
+					}
+					c.Advance(30 * time.Second)
+					wantVoting(t, c, 2, 3, 4, 5, 6)
+				})
+			})
+		}
+	}
+}
+
+// S16: the power fails halfway through a hand-over within the smaller zone, when both zones have two votes.
+func TestInterruptedHandOverKeepsMajority(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := testcluster.Start(t, testcluster.Options{Nodes: 4, Zones: []string{"a", "b"}})
+		for i := 1; i <= 4; i++ {
+			for k := 1; k < i; k++ {
+				c.Delay(i, k, 5*time.Millisecond)
+			}
+		}
+		c.Advance(20 * time.Second)
+		var stop sync.WaitGroup
+		stop.Go(func() { c.Stop(2) })
+		isTied := func(i int) bool { return len(c.Node(i).Node().Status().Voters) == 4 }
+		for began := time.Now(); !isTied(1) && !isTied(3); c.Advance(time.Millisecond) {
+			if time.Since(began) > 5*time.Second {
+				t.Fatalf("the voters are %v, and were never four", voting(c))
+			}
+		}
+		c.Advance(7 * time.Millisecond) // the promotion has arrived, but is not yet committed
+		for _, i := range []int{1, 3, 4} {
+			c.Kill(i)
+		}
+		stop.Wait()
+
+		// The next leader ends the tie by demoting n3, which is late.
+		for _, i := range []int{1, 2, 4} {
+			c.Restart(i)
+		}
+		c.WaitFor("three voters", time.Minute, func() bool { return len(voting(c)) == 3 })
+		c.Restart(3)
+		c.Advance(20 * time.Second)
+		if votesInFirstZone(c) != 2 || len(voting(c)) != 3 {
+			t.Errorf("the voters are %v, want three with n1 and n3", voting(c))
+		}
+	})
+}

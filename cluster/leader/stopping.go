@@ -4,8 +4,10 @@ import (
 	"context"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/cluster/consensus"
 	"github.com/holdfast-cluster/holdfast/cluster/rpc"
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
+	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/transport"
 )
 
@@ -43,6 +45,9 @@ func (l *Loop) AnswerStopping(ctx context.Context, _ transport.Identity, req rpc
 		t.voterPlanner.Stops(req.Incarnation, t.clock.read())
 		changes, again := t.voterPlanner.HandOver(t.Consensus.View(), t.servers(), req.Instance, t.clock.read())
 		changed := len(changes) > 0
+		if len(changes) > 1 { // a promotion and a demotion
+			t.recordMajorityZone(ctx)
+		}
 		for _, change := range changes {
 			changed = changed && t.tryVoterChange(ctx, change)
 		}
@@ -59,4 +64,21 @@ func (l *Loop) AnswerStopping(ctx context.Context, _ transport.Identity, req rpc
 		}
 	}
 	return struct{}{}, nil
+}
+
+// recordMajorityZone commits which zone has most of the votes. A failure is only logged, because the quorum may depend
+// on the hand-over that follows. The caller must hold the term's lock.
+func (t *leadership) recordMajorityZone(ctx context.Context) {
+	if record := t.voterPlanner.RecordMajority(t.Consensus.View(), t.servers(), t.clock.read()); record != nil {
+		_, _ = t.propose(ctx, "majority zone", consensus.Fence{}, t.newOp("a voter is stopping", record))
+	}
+}
+
+// forgetMajorityZone clears that record once it is no longer needed. After a failure, the next call tries again. The
+// caller must hold the term's lock.
+func (t *leadership) forgetMajorityZone(ctx context.Context) {
+	if t.voterPlanner.MayForgetMajority(t.Consensus.View(), t.servers(), t.clock.read()) {
+		op := t.newOp("the zone needs no votes back", &fsm.SetMajorityZone{})
+		_, _ = t.propose(ctx, "majority zone", consensus.Fence{}, op)
+	}
 }

@@ -29,6 +29,7 @@ func (t *leadership) reconcileVoters(ctx context.Context) {
 		again := false
 		if t.term.Lock(ctx) == nil {
 			again = t.makeNextVoterChange(ctx)
+			t.forgetMajorityZone(ctx)
 			t.raiseFeatureLevel(ctx)
 			t.term.Unlock()
 		}

@@ -29,6 +29,8 @@ type Server struct {
 	LastResort bool
 	// Unannounced means that the server has not registered yet, as just after a bootstrap, so its zone is unknown.
 	Unannounced bool
+	// PreferredZone means that the server's zone should have the majority, if one of two zones must have it.
+	PreferredZone bool
 }
 
 func (s Server) isLastResort() bool { return s.LastResort || s.Slow }
@@ -282,7 +284,8 @@ func (p *plan) demoteExcess() (Change, bool) {
 		return cmp.Or(compareBools(!a.Healthy, !b.Healthy), cmp.Compare(a.DeadFor, b.DeadFor),
 			compareBools(a.Unfit != "", b.Unfit != ""), compareBools(overloadsZone(a), overloadsZone(b)),
 			compareBools(a.Away, b.Away), compareBools(a.isLastResort(), b.isLastResort()),
-			cmp.Compare(p.votersByZone[a.Zone], p.votersByZone[b.Zone]), cmp.Compare(a.ID, b.ID))
+			cmp.Compare(p.votersByZone[a.Zone], p.votersByZone[b.Zone]),
+			compareBools(!a.PreferredZone, !b.PreferredZone), cmp.Compare(a.ID, b.ID))
 	})
 	reason := fmt.Sprintf("%d voters, %d needed", p.voterCount, want)
 	if votes := p.votersByZone[worst.Zone]; p.canSurviveZoneLoss && 2*votes >= p.voterCount {

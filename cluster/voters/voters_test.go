@@ -178,6 +178,7 @@ func cluster(t *rapid.T) Input {
 func TestEveryChangeIsSafe(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		in := cluster(t)
+		preferZone(&in, drawZone(t))
 		for range stepsMax {
 			voters, healthy := count(in)
 			c, ok := Plan(in)
@@ -315,7 +316,7 @@ func resizedForZones(in Input) bool {
 	return idle && survives(in.Servers) && voters >= bestSize(in)
 }
 
-func settle(t *rapid.T, in *Input) {
+func settle(t rapid.TB, in *Input) {
 	for range stepsMax {
 		c, ok := Plan(*in)
 		if !ok {

@@ -75,7 +75,7 @@ func (p *plan) isZoneMajority(votes, size int) bool { return p.canSurviveZoneLos
 
 // spreadOverZones moves a vote to a zone with fewer voters: it promotes a standby there, and demoteExcess then
 // demotes a voter in the zone with the most. The move is urgent only if one zone has a majority. Otherwise it
-// waits until all voters are healthy, and promotes no slow standby.
+// waits until all voters are healthy, and promotes no slow standby. Of two zones, a preferred one also gets the odd vote.
 func (p *plan) spreadOverZones() (Change, bool) {
 	if p.voterCount != p.targetVoters || p.voterCount%2 == 0 {
 		return Change{}, false
@@ -88,7 +88,8 @@ func (p *plan) spreadOverZones() (Change, bool) {
 			from, to := p.votersByZone[s.Zone], p.votersByZone[standby.Zone]
 			needed := p.isZoneMajority(from, p.voterCount)
 			harmless := p.healthyVoters == p.voterCount && !standby.Slow
-			if from > to+1 && (needed || harmless) {
+			getsOddVote := standby.PreferredZone && from > to && from+to == p.voterCount
+			if (from > to+1 || getsOddVote) && (needed || harmless) {
 				reason := fmt.Sprintf("zone %q has %d voters, zone %q has %d", s.Zone, from, standby.Zone, to)
 				return Change{Promote, standby.ID, reason}, true
 			}

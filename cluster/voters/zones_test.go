@@ -159,3 +159,37 @@ func TestUnannouncedFoundersKeepTheirVotes(t *testing.T) {
 		t.Errorf("got %+v, want no change", change)
 	}
 }
+
+func preferZone(in *Input, zone string) {
+	for i := range in.Servers {
+		in.Servers[i].PreferredZone = in.Servers[i].Zone == zone
+	}
+}
+
+// Of two zones, the preferred one gets the odd vote. Among three, or if neither is preferred, no vote moves.
+func TestPreferredZoneGetsOddVote(t *testing.T) {
+	for _, c := range []struct {
+		zones, preferred string // the last server is the standby
+		promoted         bool
+	}{
+		{"abab", "b", true},
+		{"abab", "a", false},
+		{"abab", "c", false},
+		{"ababab", "b", true},
+		{"abcabc", "c", false},
+	} {
+		last := len(c.zones) - 1
+		in := Input{Leader: "n1", MaxVoters: 5, Floor: 3}
+		for i, zone := range c.zones {
+			in.Servers = append(in.Servers, Server{
+				ID: fmt.Sprint("n", i+1), Zone: string(zone),
+				Member: true, Voter: i < last, Healthy: true, CaughtUp: true,
+			})
+		}
+		preferZone(&in, c.preferred)
+		settle(t, &in)
+		if voters, _ := count(in); voters != last || in.Servers[last].Voter != c.promoted {
+			t.Errorf("%+v: the servers are %+v", c, in.Servers)
+		}
+	}
+}

@@ -71,5 +71,7 @@ const (
 	Abandoned = 15 // a first copy that was called off is not adopted beside another one
 	LateList  = 15 // a late inventory does not bring back the record of an adopted copy
 
+	MajorityZone = 15 // the state says which zone had most of the votes before a voter stopped
+
 	Latest = 15 // the highest level in this table
 )

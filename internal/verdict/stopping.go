@@ -20,10 +20,11 @@ func (k *Voters) Stops(process placement.Incarnation, now placement.Time) {
 // HandOver returns the next changes that take the vote from an instance that stops. No other change may come between
 // them. If there are none, wait reports whether there might be some in a moment.
 //
-// Most stops are restarts, and nothing brings a vote back afterwards. So a hand-over must leave the cluster as safe
-// as it was. The only voter keeps its vote, because the operator relies on that machine. With voters in the zones
-// a, a and b, no vote goes from a to b, because the loss of b would then stop the cluster. The exception
-// is a stop that would end the quorum at once, as when the machines of a are replaced by machines in b.
+// Most stops are restarts, so a hand-over must leave the cluster as safe as it was. The only voter keeps its vote,
+// because the operator relies on that machine. With voters in the zones a, a and b, no vote goes from a to b, because
+// the loss of b would then stop the cluster. The exception is a stop that would end the quorum at once, as when the
+// machines of a are replaced by machines in b. If those of a return, so does their majority; see
+// [Voters.RecordMajority].
 func (k *Voters) HandOver(
 	view *fsm.View, servers []Server, instance string, now placement.Time,
 ) (changes []voters.Change, wait bool) {

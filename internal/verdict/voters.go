@@ -108,12 +108,14 @@ func (k *Voters) Input(view *fsm.View, servers []Server, now placement.Time) vot
 		StabilizationTime: stabilization, DeadServerTimeout: view.Config.DeadServerTimeout,
 	}
 	nodes := nodesByInstance(view)
+	preferred, prefersZone := view.MajorityZone()
 	for _, s := range servers {
 		e := voters.Server{ID: s.Instance, Member: true, Voter: s.Votes}
 		if n := nodes[e.ID]; n != nil {
 			k.nodeIDs[e.ID] = n.ID
 			delete(k.unknown, e.ID)
 			k.assess(&e, n, now)
+			e.PreferredZone = prefersZone && n.Zone == preferred
 		} else {
 			e.Healthy = e.ID == in.Leader
 			e.Unannounced = true

@@ -300,6 +300,9 @@ const (
 //
 // If load capacities differ, every underloaded node counts. The whole share of a small node may be within the
 // tolerance of the large ones, so it would own nothing after a restart.
+//
+// A node that recovers from a low score counts once it has its copies back. Earlier hand-overs would use up the rounds
+// in which the copies return, many of them with their ownership.
 func (l *ownerBalancer) starvedNodes() map[NodeID]bool {
 	if !l.countsChains || l.view.OpenMoves.Balance > 0 {
 		return nil
@@ -314,8 +317,11 @@ func (l *ownerBalancer) starvedNodes() map[NodeID]bool {
 			starved[node] = true
 			continue
 		}
-		if relief.Recovers(l.view, l.view.Node(node)) {
-			continue // hand-overs would use up the rounds in which its copies return, many with their ownership
+		if n := l.view.Node(node); relief.IsRefilling(l.view, n) {
+			if relief.HasCopiesBack(l.view, n) {
+				starved[node] = true
+			}
+			continue
 		}
 		seen := 0
 		l.view.ChainsOn(node, func(c *placement.Chain, _ *placement.Holder) bool {

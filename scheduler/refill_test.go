@@ -194,6 +194,25 @@ func TestS36RefillAfterPassingFault(t *testing.T) {
 	}
 }
 
+// A node that has lost only its ownerships gets them back, although no other node owns much more than its share.
+func TestS36OwnershipsReturn(t *testing.T) {
+	t.Parallel()
+	f := newScoredFleet(t, 6)
+	f.configure(func(c *placement.Config) { c.EvictShare = 0.05 })
+	nodes := []placement.NodeID{"n1", "n2", "n3", "n4", "n5", "n6", "n1", "n2"}
+	for i := range 6 {
+		f.create(placement.Spec{}, fmt.Sprint("c", i), 20, nodes[i:i+3]...)
+	}
+	f.run(5 * time.Minute)
+	f.push(time.Hour, rowsOf("*", 0.4, 0.8, 0.8, 0.8, 0.8, 0.8))
+	f.run(19 * time.Minute)
+	f.push(12*time.Hour, rowsOf("*", 0.8, 0.8, 0.8, 0.8, 0.8, 0.8))
+	f.run(90 * time.Minute)
+	if owned := f.owners(6); owned[0] < 18 {
+		t.Errorf("the nodes own %v chains", owned)
+	}
+}
+
 // A new node that the table does not name gets copies and ownerships. A real row of the same value holds it back.
 func TestS36NewNodeWithoutRow(t *testing.T) {
 	t.Parallel()

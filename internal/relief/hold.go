@@ -57,15 +57,27 @@ func (r Refill) Hold(v *placement.View) (Hold, placement.Time) {
 // broken node are spread.
 func (r Refill) unevenUntil(v *placement.View) placement.Time {
 	given, recovers := r.To.Relief, Recovers(v, r.To)
-	gaveMany := recovers && given.Number > 1 && 5*given.Number*given.Size > given.Base
 	isBetter := r.ToScore > r.FromScore && r.ToScore >= min(r.Floor, r.FromScore)+r.Gap
 	hasRoom := recovers && (isBetter || r.ToScore >= min(r.Floor+2*r.Gap, placement.ScoreOne))
 	switch {
-	case v.Loads.Chains != nil || gaveMany || hasRoom:
+	case v.Loads.Chains != nil || (recovers && gaveMany(given)) || hasRoom:
 	case recovers && r.Fill >= 0.8: // the round explains no larger lack, as after a restart
 		return given.At.Add(Memory)
 	case r.From.Intake.At > r.From.OperatorChangedAt && r.Fill >= 0.9 && r.ToScore < r.FromScore:
 		return r.From.Intake.At.Add(Memory)
 	}
 	return placement.Never
+}
+
+// gaveMany reports whether a node has given up over a fifth of its chains, in more than one round.
+func gaveMany(r placement.Relief) bool { return r.Number > 1 && 5*r.Number*r.Size > r.Base }
+
+// IsRefilling reports whether a user's score has lately taken so many chains from n that it is to be refilled fully.
+func IsRefilling(v *placement.View, n *placement.Node) bool {
+	return Recovers(v, n) && gaveMany(n.Relief) && v.Now < max(n.Relief.At, n.Intake.At).Add(Memory)
+}
+
+// HasCopiesBack reports whether n has at least 90 % of the copies with which its last rounds began.
+func HasCopiesBack(v *placement.View, n *placement.Node) bool {
+	return 10*v.Usage(n.ID).Ready >= 9*n.Relief.Base
 }

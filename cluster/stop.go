@@ -16,7 +16,7 @@ import (
 const (
 	handOverTimeout = 5 * time.Second // for the leadership transfer
 	// findLeaderTimeout is how long a stopping voter looks for a leader that can reassign its vote. The wait is
-	// short, because all other nodes may be stopping too.
+	// short, because all other nodes may be stopping too. It starts again with each new leader.
 	findLeaderTimeout = time.Second
 	leaderCheckEvery  = 20 * time.Millisecond
 )
@@ -33,10 +33,15 @@ func (n *Node) handOverVote() {
 	local := func(ctx context.Context, r rpc.LeaveRequest) (struct{}, error) {
 		return n.leader.AnswerStopping(ctx, transport.Identity{}, r)
 	}
+	seen := map[string]bool{} // leaders, by instance
 	for began := time.Now(); n.canHandOverVote(); {
 		_, err := rpc.AskLeader(ctx, n.port, n.consensus, rpc.MethodStopping, request, local)
 		if err == nil {
 			return
+		}
+		if l := n.consensus.Leader(); l != nil && !seen[l.Instance] {
+			seen[l.Instance] = true
+			began = time.Now()
 		}
 		if !isNotLeaderError(err) || time.Since(began) > findLeaderTimeout || !wait.Sleep(ctx, leaderCheckEvery) {
 			n.log.Info("cannot hand over the vote", "error", err)

@@ -271,3 +271,53 @@ func TestInterruptedHandOverKeepsMajority(t *testing.T) {
 		}
 	})
 }
+
+// S16: the zone with most of the votes stops at once, far from the other zone. The lead then changes several times, and
+// each new leader has yet to learn which voters are gone.
+func TestDistantZoneStopsTogether(t *testing.T) {
+	t.Parallel()
+	for gap := range time.Duration(6) {
+		synctest.Test(t, func(t *testing.T) {
+			c := testcluster.Start(t, testcluster.Options{Nodes: 6, Zones: []string{"a", "b"}})
+			c.Advance(14 * time.Second)
+			for i := 1; i <= 6; i++ {
+				c.SlowDisk(i, 10*time.Millisecond)
+				for k := i + 1; k <= 6; k += 2 {
+					c.Delay(i, k, 40*time.Millisecond)
+				}
+			}
+			c.Advance(2 * time.Second)
+			var stops sync.WaitGroup
+			for _, i := range []int{1, 3, 5} {
+				stops.Go(func() { c.Stop(i) })
+				c.Advance(gap * time.Millisecond)
+			}
+			stops.Wait()
+			if _, err := c.Client().PatchConfig(t.Context(), map[string]any{"cooldown": "1m"}); err != nil {
+				t.Fatalf("after stops %d ms apart: %v", gap, err)
+			}
+		})
+	}
+}
+
+// S16: two of four nodes go on when the zone with the majority is shut down. That zone gets the majority back within
+// seconds of its return.
+func TestZoneOfTwoIsShutDown(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := testcluster.Start(t, testcluster.Options{Nodes: 4, Zones: []string{"a", "b"}})
+		c.Advance(15 * time.Second)
+		c.Stop(1)
+		c.Stop(3)
+		c.Advance(time.Minute)
+		if _, err := c.Client().PatchConfig(t.Context(), map[string]any{"cooldown": "1m"}); err != nil {
+			t.Fatal(err)
+		}
+		c.Restart(1)
+		c.Restart(3)
+		c.Advance(9 * time.Second)
+		if votesInFirstZone(c) != 2 || len(voting(c)) != 3 {
+			t.Errorf("the voters are %v, want three with n1 and n3", voting(c))
+		}
+	})
+}

@@ -80,6 +80,8 @@ func (p *plan) spreadOverZones() (Change, bool) {
 	if p.voterCount != p.targetVoters || p.voterCount%2 == 0 {
 		return Change{}, false
 	}
+	// A voter in maintenance should keep its vote, but demoteExcess would pick it.
+	isVoterAway := slices.ContainsFunc(p.servers, func(s Server) bool { return s.Voter && s.Away })
 	for _, standby := range p.standbys {
 		for _, s := range p.servers {
 			if !s.Member || !s.Voter || s.ID == p.input.Leader || s.Remove != "" || standby.LastResort {
@@ -88,7 +90,7 @@ func (p *plan) spreadOverZones() (Change, bool) {
 			from, to := p.votersByZone[s.Zone], p.votersByZone[standby.Zone]
 			needed := p.isZoneMajority(from, p.voterCount)
 			harmless := p.healthyVoters == p.voterCount && !standby.Slow
-			getsOddVote := standby.PreferredZone && from > to && from+to == p.voterCount
+			getsOddVote := standby.PreferredZone && !isVoterAway && from > to && from+to == p.voterCount
 			if (from > to+1 || getsOddVote) && (needed || harmless) {
 				reason := fmt.Sprintf("zone %q has %d voters, zone %q has %d", s.Zone, from, standby.Zone, to)
 				return Change{Promote, standby.ID, reason}, true

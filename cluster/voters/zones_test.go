@@ -167,23 +167,27 @@ func preferZone(in *Input, zone string) {
 }
 
 // Of two zones, the preferred one gets the odd vote. Among three, or if neither is preferred, no vote moves.
+// Nor does one while a voter is in maintenance.
 func TestPreferredZoneGetsOddVote(t *testing.T) {
 	for _, c := range []struct {
 		zones, preferred string // the last server is the standby
+		away             int    // the number of a voter in maintenance
 		promoted         bool
 	}{
-		{"abab", "b", true},
-		{"abab", "a", false},
-		{"abab", "c", false},
-		{"ababab", "b", true},
-		{"abcabc", "c", false},
+		{"abab", "b", 0, true},
+		{"abab", "a", 0, false},
+		{"abab", "c", 0, false},
+		{"ababab", "b", 0, true},
+		{"ababab", "b", 2, false},
+		{"ababab", "b", 3, false},
+		{"abcabc", "c", 0, false},
 	} {
 		last := len(c.zones) - 1
 		in := Input{Leader: "n1", MaxVoters: 5, Floor: 3}
 		for i, zone := range c.zones {
 			in.Servers = append(in.Servers, Server{
 				ID: fmt.Sprint("n", i+1), Zone: string(zone),
-				Member: true, Voter: i < last, Healthy: true, CaughtUp: true,
+				Member: true, Voter: i < last, Healthy: true, CaughtUp: true, Away: i+1 == c.away,
 			})
 		}
 		preferZone(&in, c.preferred)

@@ -63,11 +63,13 @@ func (k *Voters) HandOver(
 	input.Servers[at].Unfit = reason
 	leads := instance == k.leader
 	keepZones := !strandsServers(input.Servers, instance)
+	isUnsure := mayStrandServers(input.Servers, instance)
 	for i, s := range input.Servers {
 		switch {
 		case s.Voter:
 		case keepZones && s.Zone != node.Zone && byZone[s.Zone] == count/2:
 			input.Servers[i].Away = true // one more vote would give its zone the majority
+			wait = wait || isUnsure
 		default:
 			wait = true
 		}
@@ -108,11 +110,22 @@ func replaceStopped(view *fsm.View, input voters.Input, zone string) (changes []
 	return changes, true // a new leader may not have probed the standby yet
 }
 
-// strandsServers reports whether the stop of an instance would leave three or more servers running without a quorum.
-// If fewer are left, the whole cluster is probably being stopped.
+// strandsServers reports whether the stop of an instance would end the quorum, although enough servers keep running
+// to form one.
 func strandsServers(servers []voters.Server, instance string) bool {
 	staying := slices.DeleteFunc(slices.Clone(servers), func(s voters.Server) bool {
 		return s.ID == instance || !s.Healthy || s.Away
 	})
-	return len(staying) >= 3 && 2*countVoters(staying) <= countVoters(servers)
+	quorum := countVoters(servers)/2 + 1
+	return countVoters(staying) < quorum && len(staying) >= quorum
+}
+
+// mayStrandServers is strandsServers, but relies only on the voters that a probe has found up to date. A new leader
+// does not know which voters have told the last leader that they stop.
+func mayStrandServers(servers []voters.Server, instance string) bool {
+	probed := slices.Clone(servers)
+	for i, s := range probed {
+		probed[i].Healthy = s.Healthy && (s.CaughtUp || !s.Voter)
+	}
+	return strandsServers(probed, instance)
 }

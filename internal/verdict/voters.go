@@ -90,6 +90,9 @@ func (k *Voters) planInput(view *fsm.View, servers []Server, now placement.Time)
 	for i := range input.Servers {
 		s := &input.Servers[i]
 		s.CaughtUp = s.CaughtUp && now >= k.passedOver[s.ID]
+		if s.PreferredZone { // after a restart, its zone should be as safe as before without delay
+			s.StableFor = max(s.StableFor, stabilization)
+		}
 	}
 	return input
 }

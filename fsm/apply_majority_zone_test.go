@@ -23,3 +23,22 @@ func TestSetMajorityZone(t *testing.T) {
 		}
 	}
 }
+
+// The zone belongs to the present voters, so a backup does not bring its own.
+func TestRestoreKeepsMajorityZone(t *testing.T) {
+	r := newRigAt(t, feature.MajorityZone)
+	r.do(&SetMajorityZone{Zone: new("a")})
+	backup := r.bytes()
+	r.do(&SetMajorityZone{Zone: new("b")})
+	var restored bytes.Buffer
+	if err := Rewrite(bytes.NewReader(backup), r.m.View(), "later", &restored); err != nil {
+		t.Fatal(err)
+	}
+	v, err := ReadSnapshot(&restored)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if zone, _ := v.MajorityZone(); zone != "b" {
+		t.Errorf("the zone is %q, want b", zone)
+	}
+}

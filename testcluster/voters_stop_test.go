@@ -276,7 +276,7 @@ func TestInterruptedHandOverKeepsMajority(t *testing.T) {
 // each new leader has yet to learn which voters are gone.
 func TestDistantZoneStopsTogether(t *testing.T) {
 	t.Parallel()
-	for gap := range time.Duration(6) {
+	for gap := range 6 {
 		synctest.Test(t, func(t *testing.T) {
 			c := testcluster.Start(t, testcluster.Options{Nodes: 6, Zones: []string{"a", "b"}})
 			c.Advance(14 * time.Second)
@@ -290,7 +290,7 @@ func TestDistantZoneStopsTogether(t *testing.T) {
 			var stops sync.WaitGroup
 			for _, i := range []int{1, 3, 5} {
 				stops.Go(func() { c.Stop(i) })
-				c.Advance(gap * time.Millisecond)
+				c.Advance(time.Duration(gap) * time.Millisecond)
 			}
 			stops.Wait()
 			if _, err := c.Client().PatchConfig(t.Context(), map[string]any{"cooldown": "1m"}); err != nil {

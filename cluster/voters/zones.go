@@ -75,7 +75,8 @@ func (p *plan) isZoneMajority(votes, size int) bool { return p.canSurviveZoneLos
 
 // spreadOverZones moves a vote to a zone with fewer voters: it promotes a standby there, and demoteExcess then
 // demotes a voter in the zone with the most. The move is urgent only if one zone has a majority. Otherwise it
-// waits until all voters are healthy, and promotes no slow standby. Of two zones, a preferred one also gets the odd vote.
+// waits until all voters are healthy, and promotes no slow standby. Of two zones, a preferred one also gets the
+// odd vote.
 func (p *plan) spreadOverZones() (Change, bool) {
 	if p.voterCount != p.targetVoters || p.voterCount%2 == 0 {
 		return Change{}, false

@@ -72,12 +72,14 @@ func (r Refill) unevenUntil(v *placement.View) placement.Time {
 // gaveMany reports whether a node has given up over a fifth of its chains, in more than one round.
 func gaveMany(r placement.Relief) bool { return r.Number > 1 && 5*r.Number*r.Size > r.Base }
 
-// IsRefilling reports whether a user's score has lately taken so many chains from n that it is to be refilled fully.
+// IsRefilling reports whether a user's score has taken many chains from n, and its last round, of giving or of taking,
+// is within [Memory].
 func IsRefilling(v *placement.View, n *placement.Node) bool {
 	return Recovers(v, n) && gaveMany(n.Relief) && v.Now < max(n.Relief.At, n.Intake.At).Add(Memory)
 }
 
-// HasCopiesBack reports whether n has at least 90 % of the copies with which its last rounds began.
+// HasCopiesBack reports whether n has at least 90 % of the copies with which its last rounds began. After rounds of
+// hand-overs it always has, since those took no copy.
 func HasCopiesBack(v *placement.View, n *placement.Node) bool {
 	return 10*v.Usage(n.ID).Ready >= 9*n.Relief.Base
 }

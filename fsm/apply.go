@@ -39,9 +39,11 @@ func (m *Machine) applyBatch(index, term uint64, b *Batch) []Result {
 	s.beginEntry(m.onEntry != nil, index, term, b.Wall)
 	s.index, s.term = index, term
 	s.now = max(s.now, min(b.Now, lastInstant), firstInstant)
-	s.expire()
-	results := make([]Result, len(b.Ops))
 	t := &tx{state: s, batch: b}
+	s.unlisted.changed = nil // a snapshot may just have been loaded
+	s.expire()
+	t.flushForeignNodes()
+	results := make([]Result, len(b.Ops))
 	for i := range b.Ops {
 		t.op = &b.Ops[i]
 		if t.entry != nil {
@@ -105,6 +107,7 @@ func (t *tx) applyAndAudit() Result {
 	if r.OK() {
 		t.finishVersionSearches()
 	}
+	t.flushForeignNodes()
 	r.Revision, r.Detail = t.rev, truncate(r.Detail)
 	return r
 }

@@ -26,7 +26,7 @@ func (v *View) Fork() *Fork {
 	s.nodes = forkTree(v.Nodes)
 	on := v.Usages.(usageTable).nodeIndex //nolint:errcheck,forcetypeassert // immutableView put it there
 	s.byNode = nodeIndex{nodes: forkTree(on.nodes), viewGen: on.viewGen}
-	s.unlisted = unlistedCopies{forkTree(v.unlisted.byNode), forkTree(v.unlisted.byChain), forkTree(v.unlisted.expiring)}
+	s.unlisted = v.unlisted.fork()
 	s.tombstones = forkTree(v.tombstones)
 	s.owners = forkOwners(&v.View)
 	s.loads = loadTables{forkLoads(&v.Loads), forkLoads(&v.Averages), v.Averages.Variation}

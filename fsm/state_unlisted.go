@@ -16,32 +16,45 @@ type unlistedCopies struct {
 	byNode   tree[string, UnlistedCopy] // snapshots store only this index
 	byChain  tree[string, UnlistedCopy]
 	expiring tree[string, UnlistedCopy] // the copies that have an expiry, keyed like byNode
+
+	// changed lists the chains whose foreign or doubted copies the current log entry has changed; see
+	// flushForeignNodes.
+	changed []placement.ChainID
 }
 
 func newUnlistedCopies() unlistedCopies {
 	type copies = btree.Map[string, UnlistedCopy]
-	return unlistedCopies{new(copies), new(copies), new(copies)}
+	return unlistedCopies{byNode: new(copies), byChain: new(copies), expiring: new(copies)}
 }
 
 func (u unlistedCopies) copy() unlistedCopies {
-	return unlistedCopies{copyTree(u.byNode), copyTree(u.byChain), copyTree(u.expiring)}
+	return unlistedCopies{byNode: copyTree(u.byNode), byChain: copyTree(u.byChain), expiring: copyTree(u.expiring)}
 }
 
-func (u unlistedCopies) set(s UnlistedCopy) {
+// fork is like the method copy, but is safe while other goroutines read the copies.
+func (u unlistedCopies) fork() unlistedCopies {
+	return unlistedCopies{byNode: forkTree(u.byNode), byChain: forkTree(u.byChain), expiring: forkTree(u.expiring)}
+}
+
+func (u *unlistedCopies) set(s UnlistedCopy) {
 	key := s.key(string(s.Node), string(s.Chain))
 	if s.isExpiring() {
 		u.expiring.Set(key, s)
 	} else {
 		u.expiring.Delete(key)
 	}
-	u.byNode.Set(key, s)
+	if old, _ := u.byNode.Set(key, s); old.isForeignOrDoubted() || s.isForeignOrDoubted() {
+		u.changed = append(u.changed, s.Chain)
+	}
 	u.byChain.Set(s.key(string(s.Chain), string(s.Node)), s)
 }
 
-func (u unlistedCopies) delete(s UnlistedCopy) {
+func (u *unlistedCopies) delete(s UnlistedCopy) {
 	key := s.key(string(s.Node), string(s.Chain))
 	u.expiring.Delete(key)
-	u.byNode.Delete(key)
+	if old, _ := u.byNode.Delete(key); old.isForeignOrDoubted() {
+		u.changed = append(u.changed, s.Chain)
+	}
 	u.byChain.Delete(s.key(string(s.Chain), string(s.Node)))
 }
 
@@ -238,6 +251,18 @@ func (t *tx) storedVerdictsFor(copies []UnlistedCopy) []CopyAnswer {
 		}
 	}
 	return answers
+}
+
+// flushForeignNodes calls updateForeignNodes for the chains whose copies have changed since the last call. A server
+// that loads a snapshot derives these lists anew, so one that is outdated would make the servers diverge
+// (docs/internals/rules.md#s28).
+func (t *tx) flushForeignNodes() {
+	if t.level >= feature.ForeignNodes {
+		for _, id := range t.unlisted.changed {
+			t.updateForeignNodes(id)
+		}
+	}
+	t.unlisted.changed = nil
 }
 
 // updateForeignNodes recomputes a chain's Foreign and LastResort lists from its unlisted copies, and stores

@@ -72,6 +72,7 @@ const (
 	LateList  = 15 // a late inventory does not bring back the record of an adopted copy
 
 	MajorityZone = 15 // the state says which zone had most of the votes before a voter stopped
+	ForeignNodes = 15 // every change of a foreign or doubted copy updates its chain's list of such nodes
 
 	Latest = 15 // the highest level in this table
 )

@@ -293,6 +293,9 @@ func (c *Copy) Done(now time.Duration, state holder.CopyState, err error) (news 
 		err = cmp.Or(checkRole(s.Role, state.Role), checkBusy(s.Step, state))
 	}
 	c.running, c.last, c.err = nil, s, err
+	if s.Aside != "" || s.Role != holder.RoleDropped {
+		c.triedAside = s.Aside
+	}
 	if err != nil {
 		if c.failures == 0 {
 			c.failing = s.began

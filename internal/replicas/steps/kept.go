@@ -142,17 +142,27 @@ func (c *Copy) checked() placement.Token {
 	return g.Token
 }
 
-// addAsides adds the copies that steps have set aside.
+// addAsides adds the copies that steps have set aside. If the chain's data is deleted before such a step has
+// succeeded, it is unknown which of the two IDs the data has. So both are dropped.
 func (s *Set) addAsides() {
-	var made []holder.Replica
+	var made, deleted []holder.Replica
 	for _, c := range s.copies {
-		if c.setAside != "" {
+		switch {
+		case c.setAside != "":
 			made = append(made, holder.Replica{Chain: c.Chain, ID: c.setAside})
-			c.setAside = ""
+		case c.triedAside != "" && c.deleted && !c.exists:
+			deleted = append(deleted, holder.Replica{Chain: c.Chain, ID: c.triedAside})
+		default:
+			continue
 		}
+		c.setAside = ""
+		c.triedAside = ""
 	}
 	for _, r := range made {
 		s.add(r).history = history{exists: true, found: true}
+	}
+	for _, r := range deleted {
+		s.add(r).history = history{exists: true, found: true, deleted: true}
 	}
 }
 

@@ -41,6 +41,8 @@ type history struct {
 	followed placement.Token // the last one under which this process has let it lead or follow
 	setAside string          // the ID under which a step has set it aside, until the set has that copy
 
+	triedAside string // the ID under which the last step before its drop may have set it aside
+
 	informed bool // it knows the last change of its chain
 }
 

@@ -31,3 +31,10 @@ func TestSimVoting(t *testing.T) {
 		}
 	}
 }
+
+// R10: a step sets a copy aside, but seems to fail, and then the chain is purged. No data may stay unlisted.
+func TestPurgeDropsCopyThatMayBeSetAside(t *testing.T) {
+	if err := New(Options{Seed: 4043055625871031107, Voting: true}).Run(); err != nil {
+		t.Error(err)
+	}
+}

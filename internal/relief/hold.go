@@ -53,8 +53,8 @@ func (r Refill) Hold(v *placement.View) (Hold, placement.Time) {
 // of its chains had another trouble, and is refilled fully. So is one whose score shows that it has room to spare. And
 // measured loads know more than a count.
 //
-// The taker n2 may always pass chains to a fitter node. Otherwise noise in the scores would decide how the chains of a
-// broken node are spread.
+// That n2 has taken chains only keeps it from passing them to a node with a lower score. Otherwise noise in the scores
+// would decide how the chains of a broken node are spread.
 func (r Refill) unevenUntil(v *placement.View) placement.Time {
 	given, recovers := r.To.Relief, Recovers(v, r.To)
 	isBetter := r.ToScore > r.FromScore && r.ToScore >= min(r.Floor, r.FromScore)+r.Gap

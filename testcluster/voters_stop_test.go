@@ -321,3 +321,23 @@ func TestZoneOfTwoIsShutDown(t *testing.T) {
 		}
 	})
 }
+
+// S16: machines that were shut down long ago are started for a moment, and then switched off. That stops nothing.
+func TestRetiredZoneTakesNoMajority(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := testcluster.Start(t, testcluster.Options{Nodes: 4, Zones: []string{"a", "b"}})
+		c.Advance(15 * time.Second)
+		c.Stop(1)
+		c.Stop(3)
+		c.Advance(16 * time.Minute)
+		c.Restart(1)
+		c.Restart(3)
+		c.Advance(30 * time.Second)
+		c.Kill(1)
+		c.Kill(3)
+		if _, err := c.Client().PatchConfig(t.Context(), map[string]any{"cooldown": "1m"}); err != nil {
+			t.Fatal(err)
+		}
+	})
+}

@@ -2,6 +2,7 @@ package verdict
 
 import (
 	"slices"
+	"time"
 
 	"github.com/holdfast-cluster/holdfast/cluster/voters"
 	"github.com/holdfast-cluster/holdfast/fsm"
@@ -13,6 +14,10 @@ import (
 // majority in two ways. The vote may have to go to the other zone to save the quorum. Or the whole cluster stops
 // between the promotion and the demotion, and the next leader finds a tie. So the leader first records the zone in the
 // state, and the voter plan prefers that zone until it has the majority again (docs/internals/rules.md#s16).
+
+// restartMax is the longest absence that counts as a restart. Machines that stay away for longer may be retired, and
+// must not take the majority back if someone starts them for a moment.
+const restartMax = 15 * time.Minute
 
 // RecordMajority returns the operation to commit before a stopping voter hands over its vote, or nil if none is needed.
 func (k *Voters) RecordMajority(view *fsm.View, servers []Server, now placement.Time) *fsm.SetMajorityZone {
@@ -28,7 +33,7 @@ func (k *Voters) RecordMajority(view *fsm.View, servers []Server, now placement.
 }
 
 // MayForgetMajority reports whether a zone is recorded that needs no votes back. That is so if no other zone has the
-// majority, or if the recorded zone has too few servers left to hold it.
+// majority, or if the recorded zone has too few servers that may vote and are expected back.
 func (k *Voters) MayForgetMajority(view *fsm.View, servers []Server, now placement.Time) bool {
 	recorded, ok := view.MajorityZone()
 	if !ok {
@@ -42,7 +47,9 @@ func (k *Voters) MayForgetMajority(view *fsm.View, servers []Server, now placeme
 	if zone, ok := majorityZone(all); !ok || zone == recorded {
 		return true
 	}
-	candidates := slices.DeleteFunc(all, func(s voters.Server) bool { return s.Zone != recorded || s.Unfit != "" })
+	candidates := slices.DeleteFunc(all, func(s voters.Server) bool {
+		return s.Zone != recorded || s.Unfit != "" || s.DeadFor > restartMax
+	})
 	return len(candidates) <= count/2
 }
 

@@ -253,6 +253,9 @@ func (t *tx) raiseLevel(b *RaiseLevel) Result {
 	if t.level < feature.Steady && b.Level >= feature.Steady {
 		t.doubtExistingOrphans()
 	}
+	if t.level < feature.ForeignNodes && b.Level >= feature.ForeignNodes {
+		t.correctForeignNodes()
+	}
 	t.config = raisedConfig(t.config, t.level, b.Level)
 	t.level = b.Level
 	t.raiseLeaseMax()

@@ -265,6 +265,22 @@ func (t *tx) flushForeignNodes() {
 	t.unlisted.changed = nil
 }
 
+// correctForeignNodes updates the lists in which an older feature level may have left a node. It uses no revision,
+// because a server that has loaded a snapshot since then has nothing to correct.
+func (t *tx) correctForeignNodes() {
+	var chains []*placement.Chain
+	t.liveView().Chains.Ascend("", func(_ placement.ChainID, c *placement.Chain) bool {
+		if len(c.Foreign) > 0 {
+			chains = append(chains, c.Clone())
+		}
+		return true
+	})
+	for _, c := range chains {
+		t.setForeignNodes(c)
+		t.setChain(c)
+	}
+}
+
 // updateForeignNodes recomputes a chain's Foreign and LastResort lists from its unlisted copies, and stores
 // the chain if they have changed.
 func (t *tx) updateForeignNodes(id placement.ChainID) {

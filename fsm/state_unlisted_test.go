@@ -5,36 +5,58 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 )
 
-// S28: a late inventory calls the copy of a kept version foreign, and then that version ends. A server that starts from
-// a snapshot must agree with the others on which nodes have foreign copies.
+// withForeignVersion returns disks on which a late inventory of node a has called the copy of a kept version foreign.
+func withForeignVersion(t *testing.T, level int) *disks {
+	t.Helper()
+	d := newDisks(t, level)
+	early := d.m.View()
+	d.capable("d", nil)
+	d.do(&DeleteChain{Chain: "x"})
+	d.chain("x", spec(1), "d")
+	d.held["a"][0].Foreign = true
+	d.do(&Report{
+		Node: "a", Lineage: early.Lineage, Incarnation: early.Node("a").Incarnation, Revision: early.Revision,
+		Inventory: true, Items: d.held["a"],
+	})
+	if !slices.Contains(d.is("x").Foreign, "a") {
+		t.Fatalf("the foreign copy is not recorded: %+v", d.is("x"))
+	}
+	return d
+}
+
+// S28: after a version with a foreign copy has ended, a server that starts from a snapshot agrees with the others. If
+// an older level has let them differ, the upgrade makes them agree.
 func TestS28ForeignNodesAfterVersionEnds(t *testing.T) {
-	for name, end := range map[string]func(*disks){
-		"purged":  func(d *disks) { d.do(&PurgeVersions{Chain: "x"}) },
-		"expired": func(d *disks) { d.pass(d.m.View().Config.DeleteGrace + time.Second) },
+	purge := func(d *disks) { d.do(&PurgeVersions{Chain: "x"}) }
+	expire := func(d *disks) { d.pass(d.m.View().Config.DeleteGrace + time.Second) }
+	for _, tc := range []struct {
+		name  string
+		level int
+		end   func(*disks)
+	}{
+		{"purged", Level, purge},
+		{"expired", Level, expire},
+		{"purged before the upgrade", feature.ForeignNodes - 1, purge},
 	} {
-		t.Run(name, func(t *testing.T) {
-			d := newDisks(t, Level)
-			early := d.m.View()
-			d.capable("d", nil)
-			d.do(&DeleteChain{Chain: "x"})
-			d.chain("x", spec(1), "d")
-			d.held["a"][0].Foreign = true
-			d.do(&Report{
-				Node: "a", Lineage: early.Lineage, Incarnation: early.Node("a").Incarnation, Revision: early.Revision,
-				Inventory: true, Items: d.held["a"],
-			})
-			if !slices.Contains(d.is("x").Foreign, "a") {
-				t.Fatalf("the foreign copy is not recorded: %+v", d.is("x"))
-			}
-			end(d)
-			restored := New()
-			if err := restored.Restore(bytes.NewReader(d.bytes())); err != nil {
+		t.Run(tc.name, func(t *testing.T) {
+			running := withForeignVersion(t, tc.level)
+			restored := withForeignVersion(t, tc.level)
+			tc.end(running)
+			tc.end(restored)
+			if err := restored.m.Restore(bytes.NewReader(running.bytes())); err != nil {
 				t.Fatal(err)
 			}
-			if got, want := restored.View().Chain("x").Foreign, d.is("x").Foreign; !slices.Equal(got, want) {
-				t.Errorf("a restored server has foreign copies on %v, and the others on %v", got, want)
+			if tc.level < Level {
+				running.do(&RaiseLevel{Level: Level})
+				restored.do(&RaiseLevel{Level: Level})
+			}
+			got, want := restored.is("x"), running.is("x")
+			if !slices.Equal(got.Foreign, want.Foreign) || got.Revision != want.Revision {
+				t.Errorf("a restored server has %+v, and the others have %+v", got, want)
 			}
 		})
 	}

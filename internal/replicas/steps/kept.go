@@ -162,7 +162,9 @@ func (s *Set) addAsides() {
 		s.add(r).history = history{exists: true, found: true}
 	}
 	for _, r := range deleted {
-		s.add(r).history = history{exists: true, found: true, deleted: true}
+		if _, known := s.find(r); !known { // after a revert to that ID, it is the chain's copy
+			s.add(r).history = history{exists: true, found: true, deleted: true}
+		}
 	}
 }
 

@@ -112,8 +112,12 @@ func (v *View) tasksWithoutList(node placement.NodeID) placement.Tasks {
 // copy's hash must be verified before the deletion.
 func (v *View) onlySuccessor(s UnlistedCopy) placement.Source {
 	c := v.Chain(s.Chain)
-	if c == nil || c.Content == nil || s.SHA256 != c.SHA256() || !s.madeByCluster() || s.isOfDeletedChain(v.tombstones) ||
-		v.FeatureLevel < feature.Adoption {
+	if c == nil || c.Content == nil || s.SHA256 != c.SHA256() || !s.madeByCluster() || v.FeatureLevel < feature.Adoption {
+		return placement.Source{}
+	}
+	// After a revert, a deleted chain's copy can be a spare copy of the current content.
+	isSpare := v.FeatureLevel >= feature.Reverted && s.isContentOf(c) && c.Holder(s.Node) == nil
+	if s.isOfDeletedChain(v.tombstones) && !isSpare {
 		return placement.Source{}
 	}
 	if live := v.LiveSources(c, s.Node); len(live) == 1 {

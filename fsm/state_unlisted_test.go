@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/internal/feature"
+	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 // withForeignVersion returns disks on which a late inventory of node a has called the copy of a kept version foreign.
@@ -59,5 +60,27 @@ func TestS28ForeignNodesAfterVersionEnds(t *testing.T) {
 				t.Errorf("a restored server has %+v, and the others have %+v", got, want)
 			}
 		})
+	}
+}
+
+// S29: a chain with one copy is reverted to the content of a deleted chain that had three. Before a spare copy is
+// deleted, the remaining one is verified. If that is damaged, the spare copy takes its place.
+func TestS29RevertVerifiesOnlyCopy(t *testing.T) {
+	d := newDisks(t, Level)
+	d.do(&DeleteChain{Chain: "x"})
+	d.do(NewPutChain("x", spec(1)))
+	d.do(&RevertChain{Chain: "x", SHA256: sha(1)})
+	d.ready("x", "a")
+	d.list("b")
+	discards := d.m.View().Tasks("b").Discard
+	if len(discards) != 1 || discards[0].Successor.Node != "a" {
+		t.Fatalf("node b must discard %+v, want one copy after it has verified that of node a", discards)
+	}
+	d.report("b", false, placement.ReportItem{
+		Chain: "x", Epoch: discards[0].Epoch, Phase: placement.ReportKept, SHA256: sha(1), Successor: "a",
+	})
+	d.list("b")
+	if tasks := d.m.View().Tasks("b"); len(tasks.Discard) > 0 || len(tasks.List) != 1 || !tasks.List[0].Adopt {
+		t.Errorf("node b does not adopt its copy: %+v", tasks)
 	}
 }

@@ -528,3 +528,22 @@ func TestPoolsNeedNoLease(t *testing.T) {
 		}
 	})
 }
+
+// A process that gets a new incarnation stops acting for the chains of its last one. The state still lists them, but
+// nobody renews their lease, so another node will soon own them.
+func TestNewIncarnationEndsOwnership(t *testing.T) {
+	inBubble(t, 1, func(r *rig) {
+		close(r.stubborn)
+		r.grant(id(0))
+		time.Sleep(time.Second)
+		r.owns("at first", 1, 1)
+		again := r.do(&fsm.Announce{
+			Node: "a", Instance: "disk", Process: "again", Role: placement.RoleServer, FeatureLevel: fsm.Level,
+		})
+		r.mu.Lock()
+		r.process = again.Incarnation
+		r.mu.Unlock()
+		time.Sleep(time.Second)
+		r.owns("with the new incarnation", 0, 0)
+	})
+}

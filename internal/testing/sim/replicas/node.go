@@ -230,7 +230,9 @@ func (n *node) driven(c *steps.Copy) *driven {
 func (n *node) keep(process placement.Incarnation) {
 	for _, c := range n.set.Copies() {
 		d, o := n.driven(c), n.view.Owner(c.Chain)
-		if d.own.Token != 0 && (o.Vacant() || o.Token != d.own.Token || n.w.now >= max(n.lease, d.extended)) {
+		// As in package nodesession, the lease of a new incarnation does not cover the chains of the last one.
+		gone := o.Vacant() || o.Token != d.own.Token || (process != 0 && o.Incarnation != process)
+		if d.own.Token != 0 && (gone || n.w.now >= max(n.lease, d.extended)) {
 			d.own = steps.Ownership{}
 		} else if d.own.Token != 0 {
 			d.own.Yield, d.own.Until = o.Yielding != "", max(n.lease, d.extended)

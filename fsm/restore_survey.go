@@ -276,7 +276,7 @@ func (t *tx) findChainVersions(
 			p.versions[k].Copies, changed = append(p.versions[k].Copies, at), true
 		case t.mustKeepAsVersion(p, c, n, item, items):
 			t.keepCopyAsVersion(p, item.SHA256, item.SizeBytes, at)
-			if k < 0 && t.mustNotExpire(p, c, n, at) {
+			if k < 0 && t.mustNotExpire(p, c, n, at, items) {
 				found := &p.versions[p.indexOfHash(item.SHA256)]
 				found.State = VersionFound
 				found.Expires = placement.Never

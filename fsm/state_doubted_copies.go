@@ -88,8 +88,11 @@ func (t *tx) mustKeepAsVersion(
 
 // mustNotExpire reports whether a copy may have the chain's latest data, and so must be kept until an
 // operator decides. Two things must hold: a restore or recovery made the state forget the copy, and the
-// copy is not older than a content that the state knew at that time. c may be nil.
-func (t *tx) mustNotExpire(p *versionHistory, c *placement.Chain, n *placement.Node, at VersionCopy) bool {
+// copy is not older than a content that the state knew at that time. The last argument lists the node's
+// copies with the same chain id. c may be nil.
+func (t *tx) mustNotExpire(
+	p *versionHistory, c *placement.Chain, n *placement.Node, at VersionCopy, all []placement.ReportItem,
+) bool {
 	deleted := UnlistedCopy{Chain: p.chain, Epoch: at.Epoch}.isOfDeletedChain(t.tombstones)
 	switch made := max(placement.Revision(at.Epoch), at.Order.version()); {
 	case t.level < feature.Unheard || c == nil || deleted || made >= max(t.versions.Lost, t.versions.Restored):
@@ -100,6 +103,12 @@ func (t *tx) mustNotExpire(p *versionHistory, c *placement.Chain, n *placement.N
 		return placement.Revision(c.Generation) > t.versions.Restored
 	}
 	precedes := func(g lostRange) bool {
+		isAdoptedUpload := func(x placement.ReportItem) bool {
+			return x.Staged && x.Epoch == at.Epoch && orderOf(&x) == g.Order && at.Order < g.Order
+		}
+		if t.level >= feature.Unproven && slices.ContainsFunc(all, isAdoptedUpload) {
+			return false // that upload may have failed; see nodeAlsoHasContent
+		}
 		return (g.Order != 0 || g.Epoch != 0) && !at.newerThan(VersionCopy{Order: g.Order, Epoch: g.Epoch})
 	}
 	last, open := t.lostRangeAfter(c)

@@ -286,6 +286,27 @@ func TestS30AdoptsTheNewestOrphan(t *testing.T) {
 	d.wantVersions("2 5:replaced 1:replaced")
 }
 
+// S30: a forgotten chain has adopted an upload, and then a node returns with an earlier content. If that node has the
+// upload too, it never learnt of a commit, so the earlier content must not expire. If not, it was merely behind.
+func TestS30LateContentBesideAdoptedUpload(t *testing.T) {
+	for late, want := range map[placement.NodeID]string{"b": "2 1:found", "c": "2 1:replaced"} {
+		d := newDisks(t, Level)
+		d.upload(2, "a", "b")
+		d.held["a"] = d.held["a"][1:] // its write 1 was damaged
+		small := newRig(t, "a")
+		small.emptyReady("a")
+		d.recoverFrom(small.bytes())
+		d.list("a")
+		d.do(NewPutChain("x", spec(1)))
+		d.wantVersions("2")
+		back := d.announce(late, "disk-"+string(late), "back")
+		back.SetCapabilities(d.m.View().Node("a").Capabilities)
+		d.do(back)
+		d.list(late)
+		d.wantVersions(want)
+	}
+}
+
 // S29: only the built-in store keeps a deleted content, and only from feature level 6 on, with a grace.
 func TestS29WhoKeeps(t *testing.T) {
 	for name, c := range map[string]struct {

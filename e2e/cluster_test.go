@@ -274,6 +274,13 @@ func (m *machines) terminate(i int) {
 		}
 		return nil
 	})
+	m.terminateNow(i)
+}
+
+// terminateNow is terminate for a process that is known to handle signals, even if it has logged nothing.
+func (m *machines) terminateNow(i int) {
+	m.t.Helper()
+	p := m.process(i)
 	m.running.Delete(i)
 	p.Stop(syscall.SIGTERM)
 }

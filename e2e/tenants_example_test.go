@@ -244,7 +244,7 @@ func (s *tenantsService) endQuarantines() error {
 func (s *tenantsService) restartAll(int) {
 	for i := 1; i <= s.count; i++ {
 		s.clients.isUp(i, "")
-		s.terminate(i)
+		s.terminateNow(i) // it has served tenants, but logs only warnings
 		s.start(i)
 	}
 }

@@ -177,8 +177,6 @@ type reliefRecord struct {
 	Open     int    `cbor:"5,keyasint,omitempty"`
 	Base     int    `cbor:"6,keyasint,omitempty"`
 	ScoredBy string `cbor:"7,keyasint,omitempty"`
-
-	Swings bool `cbor:"8,keyasint,omitempty"` // since feature level 15
 }
 
 type arrivalRecord struct {

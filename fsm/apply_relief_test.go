@@ -9,7 +9,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/holdfast-cluster/holdfast/internal/feature"
-	"github.com/holdfast-cluster/holdfast/internal/relief"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -108,36 +107,5 @@ func TestPacedNeedsItsLevel(t *testing.T) {
 	r.do(NewPutConfig(config))
 	if share := r.m.View().Config.EvictShare; share != 0 {
 		t.Errorf("evict_share is %v", share)
-	}
-}
-
-// The sixth round of hand-overs is a share of all the node's chains, unless the node swings. Level 14 knows no swings,
-// because its logs must replay as before.
-func TestS36HandOverRoundsGrow(t *testing.T) {
-	for _, c := range []struct {
-		level       int
-		sinceIntake time.Duration
-		swung       bool
-		size        int
-	}{
-		{feature.Swings - 1, time.Minute, false, 2},
-		{feature.Swings, time.Minute, false, 1},
-		{feature.Swings, 20 * time.Minute, true, 1},
-		{feature.Swings, 20 * time.Minute, false, 2},
-		{feature.Swings, relief.Rest, true, 2},
-	} {
-		r := newRigAt(t, c.level, "a")
-		for i := range 40 {
-			r.chain(placement.ChainID(fmt.Sprint("x", i)), spec(1), "a")
-		}
-		r.pass(time.Hour)
-		v := r.m.View().View
-		v.Config.EvictShare = 0.05
-		n := *v.Node("a")
-		n.Relief = placement.Relief{At: v.Now.Add(-3 * time.Minute), Number: 5, ScoredBy: "scorer x", Swings: c.swung}
-		n.Intake.At = v.Now.Add(-c.sinceIntake)
-		if next, _ := relief.Give(&v, &n, true); next.Size != c.size || next.Swings != (c.size == 1) {
-			t.Errorf("%+v: the sixth round is %+v", c, next)
-		}
 	}
 }

@@ -16,10 +16,6 @@ type Relief struct {
 	Open     int    // how many of the round's moves have not completed, including cancelled ones
 	Base     int    // the number of chains from which Size was computed; see Config.EvictShare
 	ScoredBy string // the origin of the low score; see [Decision].ScoredBy
-
-	// Swings says that the node had given up chains, and taken others, shortly before this series of
-	// rounds. It is set from feature level 15 on.
-	Swings bool
 }
 
 // Arrival records a copy that moved to a node because its former node was overloaded.

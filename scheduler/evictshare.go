@@ -47,7 +47,7 @@ func (r *ruling) isWithinEvictShare() bool {
 		return true
 	}
 	if _, ok := r.roundAfterMove(); !ok {
-		r.hasReached(r.nextRoundAt())
+		r.hasReached(relief.WaitsUntil(p.reservations.plannedNode(r.from).Relief))
 		return false
 	}
 	return r.kind == handingOver || !p.handsOverFirst(r.from)
@@ -56,18 +56,7 @@ func (r *ruling) isWithinEvictShare() bool {
 // roundAfterMove returns the source node's eviction round with this move counted, and whether the round allows the
 // move. It includes the earlier decisions of the pass, and changes nothing.
 func (r *ruling) roundAfterMove() (placement.Relief, bool) {
-	next, ok := relief.Give(r.p.view, r.p.reservations.plannedNode(r.from), r.kind == handingOver)
-	begins := next.Given == 1
-	return next, ok && (!begins || r.p.Now >= r.nextRoundAt())
-}
-
-// nextRoundAt returns the earliest start of the source node's next eviction round.
-func (r *ruling) nextRoundAt() placement.Time {
-	n := r.p.reservations.plannedNode(r.from)
-	if r.score < r.floor-r.gap {
-		return relief.WaitsUntil(n.Relief)
-	}
-	return relief.DipWaitsUntil(r.p.view, n)
+	return relief.Give(r.p.view, r.p.reservations.plannedNode(r.from), r.kind == handingOver)
 }
 
 // handsOverFirst reports whether node owns a chain that another holder will take over, now or after a short wait. A

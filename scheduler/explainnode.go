@@ -99,7 +99,7 @@ func (p *pass) fewOwnedText(n *placement.Node) (text string) {
 	v.ChainsOn(n.ID, func(c *placement.Chain, _ *placement.Holder) bool {
 		if o := v.Owner(c.ID); !o.Vacant() && v.OwnedOn(o.Node).Len() > owned+1 {
 			r := p.newRuling(proposal{kind: balancingOwners, chain: c, from: o.Node, to: n.ID})
-			r.refillHold, r.retryAt = p.handOverHold(c, n, float64(owned*len(p.index.nodes.openNodes))/float64(v.Owners.Len()))
+			r.refillHold, r.retryAt = p.handOverHold(c, n)
 			if r.refillHold != relief.NotHeld {
 				text = r.refillHoldText().text
 			}

@@ -230,11 +230,7 @@ func (l *ownerBalancer) scoresAllowHandOver(c *placement.Chain, n *placement.Nod
 	if l.view.OwnerScore == nil {
 		return true
 	}
-	fill := 0.0
-	if l.meanLoad > 0 {
-		fill = l.relativeLoad(n.ID) / l.meanLoad
-	}
-	hold, _ := l.rulePass.handOverHold(c, n, fill)
+	hold, _ := l.rulePass.handOverHold(c, n)
 	score, known := l.view.OwnerScore(c, n)
 	return hold == relief.NotHeld && known && !l.rulePass.isBelowFloor(c, score)
 }

@@ -101,44 +101,28 @@ func TestS36NoiseDoesNotPileUpChains(t *testing.T) {
 	}
 }
 
-// Only a node that swings waits longer in a slight dip. One that has merely given or taken chains may be broken.
-func TestS36SlightDip(t *testing.T) {
+// A node that breaks is emptied as fast as ever if it has just given up chains, taken others, or both. Late scores
+// look the same, but must not slow it down.
+func TestS36EarlierRoundsDelayNothing(t *testing.T) {
 	t.Parallel()
-	for name, c := range map[string]struct {
-		passes [][2]int
-		score  float64
-		rounds int
-	}{
-		"calm":             {nil, 0.4, 5},
-		"gave":             {[][2]int{{1, 2}}, 0.4, 5},
-		"took":             {[][2]int{{2, 1}}, 0.4, 5},
-		"swings":           {[][2]int{{1, 2}, {3, 1}}, 0.4, 2},
-		"swings, very low": {[][2]int{{1, 2}, {3, 1}}, 0.1, 5},
+	for name, passes := range map[string][][2]int{
+		"calm":          nil,
+		"gave":          {{1, 2}},
+		"took":          {{2, 1}},
+		"gave and took": {{1, 2}, {3, 1}},
 	} {
-		f := newRingFleet(t, 1)
-		for _, nodes := range c.passes {
-			f.passChain(nodes[0], nodes[1])
+		for _, copies := range []int{1, 3} {
+			f := newRingFleet(t, copies)
+			for _, nodes := range passes {
+				f.passChain(nodes[0], nodes[1])
+			}
+			before := f.owners(1)[0]
+			f.push(time.Hour, rowsOf("*", 0.4, 0.9, 0.9, 0.9))
+			f.run(10 * time.Minute)
+			if given := before - f.owners(1)[0]; given < 5 {
+				t.Errorf("%s, %d copies: n1 gives up %d chains in five rounds", name, copies, given)
+			}
 		}
-		before := f.copiesOn("n1")
-		for minute := range 10 {
-			f.push(time.Hour, rowsOf("*", c.score-0.001*float64(minute%4), 0.9, 0.9, 0.9))
-			f.run(time.Minute)
-		}
-		if given := before - f.copiesOn("n1"); given != c.rounds {
-			t.Errorf("%s: n1 gives up %d chains in ten minutes, want %d", name, given, c.rounds)
-		}
-	}
-}
-
-// A node that swings, and then stays low, needs less than half as long again as the usual 45 minutes.
-func TestS36SwingEnds(t *testing.T) {
-	t.Parallel()
-	f := newRingFleet(t, 1)
-	f.passChain(1, 2)
-	f.passChain(3, 1)
-	f.push(12*time.Hour, rowsOf("*", 0.4, 0.9, 0.9, 0.9))
-	if took := f.minutesUntil(func() bool { return f.copiesOn("n1") == 0 }); took > 67 {
-		t.Errorf("n1 is empty after %d minutes", took)
 	}
 }
 
@@ -164,13 +148,22 @@ func TestS36FittestHolderFirst(t *testing.T) {
 	}
 }
 
-// A node that has given up a few chains gets them back after its rest if its score shows that it has room for them.
+// A node that has given up a few chains gets them back after its rest, unless it is near the floor, and worse
+// than the others.
 func TestS36RefillAfterShortDip(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		recovered, others float64
 		refilled          bool
-	}{{0.95, 0.9, true}, {0.9, 1, true}, {0.8, 0.6, true}, {0.85, 0.8, true}, {0.6, 0.55, false}, {0.75, 0.9, false}} {
+	}{
+		{0.95, 0.9, true},
+		{0.9, 1, true},
+		{0.8, 0.6, true},
+		{0.85, 0.8, true},
+		{0.6, 0.55, true},
+		{0.75, 0.9, true},
+		{0.6, 0.9, false},
+	} {
 		f := newRingFleet(t, 1)
 		f.push(time.Hour, rowsOf("*", 0.2, c.others, c.others, c.others))
 		f.minutesUntil(func() bool { return f.copiesOn("n1") <= 17 })
@@ -252,8 +245,7 @@ func TestS36HoldsAreNamed(t *testing.T) {
 		}{
 			{0.9, 0, "because of the scores of source cpu, and rests for another"},
 			{0.6, 35 * time.Minute, "its score is below 0.7"},
-			{0.8, time.Minute, "scores have made the nodes uneven"},
-			{0.8, 3 * time.Hour, ""},
+			{0.8, time.Hour, ""},
 		} {
 			f.push(4*time.Hour, rowsOf("*", step.score, 0.9, 0.9, 0.9))
 			f.run(step.after)

@@ -65,10 +65,6 @@ func (p *pass) wakeAfterEvictionRounds() {
 		p.deferUntil(relief.WaitsUntil(n.Relief))
 		p.deferUntil(relief.RestsUntil(p.view, n))
 		p.deferUntil(n.Intake.At.Add(relief.Rest))
-		if relief.Paced(p.view) {
-			p.deferUntil(n.Intake.At.Add(relief.Memory))
-			p.deferUntil(n.Relief.At.Add(relief.Memory))
-		}
 		p.deferUntil(n.CrawlsUntil)
 		for _, a := range n.Arrivals {
 			p.deferUntil(relief.StaysUntil(a))
@@ -77,8 +73,8 @@ func (p *pass) wakeAfterEvictionRounds() {
 }
 
 // handOverHold returns why user-supplied scores keep the rebalancer from handing the chain over to the node, and
-// until when. The fill argument is the node's load as an owner, divided by the mean.
-func (p *pass) handOverHold(c *placement.Chain, n *placement.Node, fill float64) (relief.Hold, placement.Time) {
+// until when.
+func (p *pass) handOverHold(c *placement.Chain, n *placement.Node) (relief.Hold, placement.Time) {
 	v, o := p.view, p.view.Owner(c.ID)
 	if v.OwnerScore == nil || !relief.Paced(v) || o.Vacant() || v.Node(o.Node) == nil {
 		return relief.NotHeld, placement.Never
@@ -86,7 +82,7 @@ func (p *pass) handOverHold(c *placement.Chain, n *placement.Node, fill float64)
 	r := relief.Refill{
 		From: v.Node(o.Node), FromScore: p.scoreAsOwner(c, o.Node),
 		To: n, ToScore: p.scoreAsOwner(c, n.ID),
-		Floor: v.Config.FloorFor(c.Spec), Gap: v.Config.GapFor(c.Spec), Fill: fill,
+		Floor: v.Config.FloorFor(c.Spec), Gap: v.Config.GapFor(c.Spec),
 	}
 	if r.ToScore == scoring.Missing && p.pushedScores.For(c).Omit(n) {
 		r.ToScore = placement.NoScore
@@ -129,11 +125,9 @@ func (r *ruling) refillHoldText() checkText {
 	case relief.NearFloor:
 		why = fmt.Sprintf("its score is below %v, and below that of node %s (evict_share)", r.floor+r.gap, r.from)
 		desc.remedy = fmt.Sprintf("node %s scores %v, or as much as node %s", r.to, r.floor+r.gap, r.from)
-	case relief.JustTaken:
+	default: // relief.JustTaken
 		why = fmt.Sprintf("node %s scores higher, and keeps what it has taken for another %s (evict_share)",
 			r.from, left)
-	default:
-		why = fmt.Sprintf("scores have made the nodes uneven, and that stands for another %s (evict_share)", left)
 	}
 	desc.text = fmt.Sprintf("load balance does not fill node %s: %s", r.to, why)
 	return desc

@@ -65,7 +65,6 @@ const (
 	Unproven = 15 // a content beside an adopted upload does not expire
 	OnlyVote = 15 // the successor of the only voter demotes it; the log is unchanged
 
-	Swings    = 15 // a round remembers that its node swings, and then does not grow
 	SameTable = 15 // a flow knows whether the scores that caused it have changed
 
 	Abandoned = 15 // a first copy that was called off is not adopted beside another one

@@ -10,22 +10,13 @@
 // stays low. A round of hand-overs is the share of the chains that the node owns. After five rounds, it is that of
 // all its chains.
 //
-//   - A node swings if it gives up chains, takes some in a round, and is low again, all within 30 minutes. Until 30
-//     minutes after it took them, its rounds of hand-overs do not grow. If it is below the floor by no more than the
-//     gap, it also waits six minutes after each round.
 //   - Under pushed scores, the chains that have the fittest other holder are handed over first.
 //   - A chain goes to the fittest node. That node has rounds, too: it takes its own share or that of the giver,
 //     whichever is larger.
 //   - After its rest, a node is refilled in such rounds. Clearing the table ends the rest.
 //   - Load balance brings a chain to a node with a lower score only if that is above the floor by the gap, and not
 //     for 30 minutes after the chain's node has taken chains in a round.
-//   - Unless loads are measured, load balance does not undo a round for three hours between nodes whose scores
-//     differ. It fills the giver only to 80 % of the mean, and passes the taker's chains only to nodes below 90 %
-//     of the mean. A node that has given up over a fifth of its chains, in more than one round, is refilled fully.
-//     So is one that scores 1, or twice the gap above the floor. A node that scores higher than the chain's node
-//     only needs to be the gap above that node, or above the floor. The limit of 90 % does not apply to a
-//     node that is fitter than the taker.
-//   - The last two rules do not hold back a node that has no pushed score, and has not lately lost one.
+//     That does not hold back a node that has no pushed score, and has not lately lost one.
 package relief
 
 import (

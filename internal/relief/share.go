@@ -18,8 +18,8 @@ const (
 )
 
 // ownersRounds is for how many rounds hand-overs are the share of the chains that a node owns, which cause most of
-// its load. A node that is still low then has another trouble, unless it swings. It goes on with the share of all its
-// chains, so that its copies do not wait for long.
+// its load. A node that is still low then has another trouble. It goes on with the share of all its chains, so that
+// its copies do not wait for long.
 const ownersRounds = 5
 
 // Paced reports whether users' scores take chains from a node in rounds.
@@ -45,10 +45,9 @@ func Chains(v *placement.View, node placement.NodeID, owners bool) int {
 func Give(v *placement.View, n *placement.Node, owners bool) (next placement.Relief, ok bool) {
 	moving := v.Usage(n.ID).MovesOut > 0
 	next = nextShare(v, n.Relief, Chains(v, n.ID, owners), moving)
-	if owners && next.Number > ownersRounds && !swings(v, n) {
+	if owners && next.Number > ownersRounds {
 		next = nextShare(v, n.Relief, Chains(v, n.ID, false), moving)
 	}
-	next.Swings = swings(v, n)
 	return next, next.Given <= next.Size
 }
 
@@ -94,26 +93,6 @@ func Warm(v *placement.View, score, from, floor, gap placement.Score) bool {
 // taken the chains of a low node: it was the fittest, and now has more chains than the others for a good reason.
 func Keeps(v *placement.View, n *placement.Node) bool {
 	return Paced(v) && n.Intake.At > n.OperatorChangedAt && v.Now < n.Intake.At.Add(Rest)
-}
-
-// swings reports whether n, which must be low, has given up chains and then taken those of another low node, all within
-// its rest. Then scores are chasing chains around, probably because they are late, and quick rounds would only overload
-// the next node. Any other low node may be broken, so nothing slows it down. A swing ends when [Keeps] does,
-// or after reliefSpan without a round.
-func swings(v *placement.View, n *placement.Node) bool {
-	last := n.Relief
-	begins := last.ScoredBy != "" && n.Intake.At > last.At && v.Now < last.At.Add(Rest)
-	continues := last.Swings && v.Now < last.At.Add(reliefSpan)
-	return v.FeatureLevel >= feature.Swings && Keeps(v, n) && (begins || continues)
-}
-
-// DipWaitsUntil is [WaitsUntil] for a node that is below the floor by no more than the gap. One round often ends such a
-// dip, but a late score does not show that yet. So a node that swings waits three times as long.
-func DipWaitsUntil(v *placement.View, n *placement.Node) placement.Time {
-	if n.Relief.Swings && Keeps(v, n) {
-		return n.Relief.At.Add(3 * reliefWait)
-	}
-	return WaitsUntil(n.Relief)
 }
 
 // withdrawn reports whether a user's score has called for a round, and an operator has since cleared its table, or

@@ -38,13 +38,6 @@ func (s *scoredCopy) asRefill(i int) relief.Refill {
 		To: n.Node, ToScore: toScore(to),
 		Floor: s.currentChain.floor, Gap: s.currentChain.gap,
 	}
-	// A node that the chain prefers to its present one counts as empty, so its Fill stays 0.
-	if s.currentChain.preferences.missedShare(i) >= s.ownRating.missedPreferences {
-		r.Fill = 1
-		for _, x := range s.demand.byResource {
-			r.Fill = min(r.Fill, 1+deviationBand*s.resources[x.resourceIndex].deviation(&n.gauges[x.resourceIndex]))
-		}
-	}
 	if pushed := s.pushedScore(i); pushed != scoring.Missing || !s.currentChain.pushedScores.Omit(n.Node) {
 		r.ToScore = min(r.ToScore, pushed)
 	} else if !known {

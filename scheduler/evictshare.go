@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/holdfast-cluster/holdfast/internal/chainset"
 	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/internal/relief"
 	"github.com/holdfast-cluster/holdfast/placement"
@@ -78,36 +77,6 @@ func (p *pass) handsOverFirst(node NodeID) bool {
 	})
 	p.handsOverFirstCache[node] = first
 	return first
-}
-
-// handOverCandidate is a chain whose owner may be below the floor.
-type handOverCandidate struct {
-	chain     *placement.Chain
-	bestScore placement.Score // among its holders, whether or not they can take over now
-	hash      uint64          // breaks ties, so that the order of ids decides nothing
-}
-
-// examineOwnersByBestHolder examines the owners of the chains, and begins with the chains that have the fittest holder.
-// An eviction round has room for few of them, and each can go only to its own holders. In any other order, a chain
-// would go to a node that is barely better, and often make that node the next one to fall below the floor.
-func (p *pass) examineOwnersByBestHolder(chains []*placement.Chain) {
-	candidates := make([]handOverCandidate, len(chains))
-	for i, c := range chains {
-		best := placement.NoScore
-		for k := range c.Holders {
-			best = max(best, p.scoreAsOwner(c, c.Holders[k].Node))
-		}
-		candidates[i] = handOverCandidate{chain: c, bestScore: best, hash: chainset.Hash(c.ID)}
-	}
-	slices.SortFunc(candidates, func(a, b handOverCandidate) int {
-		return cmp.Or(cmp.Compare(b.bestScore, a.bestScore), cmp.Compare(a.hash, b.hash))
-	})
-	for _, x := range candidates {
-		if p.isPlanFull() {
-			return
-		}
-		p.examineOwner(x.chain)
-	}
 }
 
 // receivingNode is a node that evict_share still allows to take a chain.

@@ -66,7 +66,7 @@ func (p *pass) ownerStage() {
 		last = o.Chain
 		examined++
 	}
-	p.examineOwnersByBestHolder(toSort)
+	p.examineOwnersInOrder(toSort)
 }
 
 // ownersToExamine yields the owners that may be below the floor. It starts after the given chain, and wraps around.

@@ -148,6 +148,38 @@ func TestS36FittestHolderFirst(t *testing.T) {
 	}
 }
 
+// A node that becomes low soon after it has taken a chain over gives up that chain first.
+func TestS36LastArrivalLeavesFirst(t *testing.T) {
+	t.Parallel()
+	f := newRingFleet(t, 3)
+	f.run(15 * time.Minute)
+	f.decided = nil
+	f.passChain(4, 1)
+	f.passChain(1, 3)
+	if len(f.decided) != 2 || f.decided[0].To != "n1" || f.decided[1].Chain != f.decided[0].Chain {
+		t.Errorf("the hand-overs are %v", f.decided)
+	}
+}
+
+// The fittest node does not get two rounds in a row if another one is nearly as fit, because its score may be late.
+func TestS36TakerCountsAsLessFit(t *testing.T) {
+	t.Parallel()
+	for score, want := range map[float64]placement.NodeID{0.88: "n3", 0.6: "n2"} {
+		f := newScoredFleet(t, 3)
+		f.configure(func(c *placement.Config) { c.EvictShare = 0.05 })
+		f.create(placement.Spec{}, "a", 20, "n1", "n2")
+		f.create(placement.Spec{}, "b", 20, "n1", "n3")
+		f.create(placement.Spec{}, "c", 20, "n2", "n3")
+		f.run(15 * time.Minute)
+		f.decided = nil
+		f.push(time.Hour, rowsOf("*", 0.1, 0.9, score))
+		f.run(3 * time.Minute)
+		if len(f.decided) != 2 || f.decided[0].To != "n2" || f.decided[1].To != want {
+			t.Errorf("if n3 scores %v, the hand-overs are %v", score, f.decided)
+		}
+	}
+}
+
 // A node that has given up a few chains gets them back after its rest, unless it is near the floor, and worse
 // than the others.
 func TestS36RefillAfterShortDip(t *testing.T) {

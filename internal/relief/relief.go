@@ -10,7 +10,8 @@
 // stays low. A round of hand-overs is the share of the chains that the node owns. After five rounds, it is that of
 // all its chains.
 //
-//   - Under pushed scores, the chains that have the fittest other holder are handed over first.
+//   - Under pushed scores, the chains that have just arrived are handed over first, and then those that have the
+//     fittest other holder.
 //   - A chain goes to the fittest node. That node has rounds, too: it takes its own share or that of the giver,
 //     whichever is larger.
 //   - After its rest, a node is refilled in such rounds. Clearing the table ends the rest.

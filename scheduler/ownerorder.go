@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"cmp"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -31,20 +32,25 @@ type handOverCandidate struct {
 	hash      uint64  // breaks ties, so that the order of ids decides nothing
 }
 
-// examineOwnersInOrder examines the owners of the chains. Chains that have just changed their owner go first, because
-// they are the likely cause of its low score. Within each group, those with the fittest next owner go first. A node
-// that is barely better would often be the next one to fall below the floor.
+// examineOwnersInOrder examines the owners of the chains. Half of the ownerships that have begun within scoreLagMax go
+// first, because they are the likely cause of the low score. If all did, a chain that makes every owner low would be
+// passed around for ever. For the same reason, each ownership of a chain has a hash of its own.
+//
+// Within each group, the chains with the fittest next owner go first. A node that is barely better would often be the
+// next one to fall below the floor.
 func (p *pass) examineOwnersInOrder(chains []*placement.Chain) {
-	var arrived, settled []handOverCandidate
+	var first, others []handOverCandidate
 	for _, c := range chains {
-		x := handOverCandidate{chain: c, nextScore: p.expectedNextScore(c), hash: chainset.Hash(c.ID)}
-		if p.Now.Sub(p.view.Owner(c.ID).Since) < scoreLagMax {
-			arrived = append(arrived, x)
+		o := p.view.Owner(c.ID)
+		hash := rand.NewPCG(chainset.Hash(c.ID), o.Token).Uint64()
+		x := handOverCandidate{chain: c, nextScore: p.expectedNextScore(c), hash: hash}
+		if p.Now.Sub(o.Since) < scoreLagMax && hash%2 == 0 {
+			first = append(first, x)
 		} else {
-			settled = append(settled, x)
+			others = append(others, x)
 		}
 	}
-	for _, group := range [][]handOverCandidate{arrived, settled} {
+	for _, group := range [][]handOverCandidate{first, others} {
 		slices.SortFunc(group, func(a, b handOverCandidate) int {
 			return cmp.Or(cmp.Compare(b.nextScore, a.nextScore), cmp.Compare(a.hash, b.hash))
 		})
@@ -59,6 +65,7 @@ func (p *pass) examineOwnersInOrder(chains []*placement.Chain) {
 
 // expectedNextScore returns the score of the chain's fittest holder, whether or not that node can take over now. It
 // subtracts the estimated effect of the node's last round of taking chains, if the score may not show that yet.
+// The state does not say whether that round brought copies or ownerships, so both count alike.
 func (p *pass) expectedNextScore(c *placement.Chain) float64 {
 	var fittest NodeID
 	best := placement.NoScore

@@ -148,17 +148,49 @@ func TestS36FittestHolderFirst(t *testing.T) {
 	}
 }
 
-// A node that becomes low soon after it has taken a chain over gives up that chain first.
+// A node that becomes low soon after it has taken a chain over often gives up that chain first, of the 21 that it owns.
 func TestS36LastArrivalLeavesFirst(t *testing.T) {
+	t.Parallel()
+	const tries = 20
+	f := newRingFleet(t, 3)
+	passedOn := 0
+	for range tries {
+		f.run(11 * time.Minute)
+		f.decided = nil
+		f.passChain(4, 1)
+		f.passChain(1, 4)
+		if len(f.decided) != 2 {
+			t.Fatalf("the hand-overs are %v", f.decided)
+		}
+		if f.decided[1].Chain == f.decided[0].Chain {
+			passedOn++
+		}
+	}
+	if passedOn < tries/4 {
+		t.Errorf("the last arrival leaves first in %d of %d tries", passedOn, tries)
+	}
+}
+
+// A chain that makes each of its owners low is not passed around for ever. One of them gives up lighter chains instead.
+func TestS36HotChainComesToRest(t *testing.T) {
 	t.Parallel()
 	f := newRingFleet(t, 3)
 	f.run(15 * time.Minute)
 	f.decided = nil
 	f.passChain(4, 1)
-	f.passChain(1, 3)
-	if len(f.decided) != 2 || f.decided[0].To != "n1" || f.decided[1].Chain != f.decided[0].Chain {
-		t.Errorf("the hand-overs are %v", f.decided)
+	hot := f.decided[0].Chain
+	for range 60 {
+		v := f.Machine.View()
+		owner := v.Owner(hot).Node
+		if v.OwnedOn(owner).Len() <= 17 {
+			return
+		}
+		rows := rowsOf("*", 0.9, 0.9, 0.9, 0.9)
+		rows[owner[1]-'1'].Score = 0
+		f.push(time.Hour, rows)
+		f.run(time.Minute)
 	}
+	t.Errorf("after an hour and %d hand-overs, the nodes own %v chains", len(f.decided), f.owners(4))
 }
 
 // The fittest node does not get two rounds in a row if another one is nearly as fit, because its score may be late.

@@ -174,13 +174,14 @@ func (t *tx) noteAdoptedContent(c *placement.Chain, adopted UnlistedCopy, byOper
 		t.versions.set(p)
 		return
 	}
+	mayBeLatest := t.contentsBeside(adopted) // before keepVersion removes their records
 	for _, s := range t.unlisted.usableCopies(c.ID, t.tombstones) {
 		if s.SHA256 != "" && s.SHA256 != adopted.SHA256 && !s.Foreign && t.keepsVersions(s.Node) {
 			v := Version{
 				State: VersionReplaced, SHA256: s.SHA256, SizeBytes: s.SizeBytes, Copies: []VersionCopy{s.versionCopy()},
 				Kept: t.rev, Expires: t.now.Add(t.config.DeleteGrace), Wall: t.batch.Wall,
 			}
-			if t.level >= feature.Unproven && !byOperator && t.nodeAlsoHasContent(adopted, s.SHA256) {
+			if t.level >= feature.Unproven && !byOperator && mayBeLatest[s.SHA256] {
 				v.State = VersionFound
 				v.Expires = placement.Never
 			}
@@ -194,13 +195,22 @@ func (t *tx) noteAdoptedContent(c *placement.Chain, adopted UnlistedCopy, byOper
 	t.versions.set(p) // no notification: the chain's own change wakes the nodes
 }
 
-// nodeAlsoHasContent reports whether the node of an adopted copy also has another content of the chain. A
+// contentsBeside returns the hashes of the chain's other contents that some node has beside the adopted one. A
 // node deletes the old content when it learns that an upload is committed. If it has both, the upload may
 // have failed, and the other content may be the last one that a client was promised.
-func (t *tx) nodeAlsoHasContent(adopted UnlistedCopy, sha string) bool {
-	return slices.ContainsFunc(t.unlisted.onNode(adopted.Node, adopted.Chain), func(s UnlistedCopy) bool {
-		return s.SHA256 == sha && s.Epoch == adopted.Epoch
-	})
+func (t *tx) contentsBeside(adopted UnlistedCopy) map[string]bool {
+	hashes := map[string]bool{}
+	for _, upload := range t.unlisted.ofChain(adopted.Chain) {
+		if upload.SHA256 != adopted.SHA256 {
+			continue
+		}
+		for _, s := range t.unlisted.onNode(upload.Node, upload.Chain) {
+			if s.SHA256 != upload.SHA256 && s.Epoch == upload.Epoch {
+				hashes[s.SHA256] = true
+			}
+		}
+	}
+	return hashes
 }
 
 // findKeptVersions looks in a node's inventory for copies that belong to kept versions, or must become kept versions,

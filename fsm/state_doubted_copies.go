@@ -107,7 +107,7 @@ func (t *tx) mustNotExpire(
 			return x.Staged && x.Epoch == at.Epoch && orderOf(&x) == g.Order && at.Order < g.Order
 		}
 		if t.level >= feature.Unproven && slices.ContainsFunc(all, isAdoptedUpload) {
-			return false // that upload may have failed; see nodeAlsoHasContent
+			return false // that upload may have failed; see contentsBeside
 		}
 		return (g.Order != 0 || g.Epoch != 0) && !at.newerThan(VersionCopy{Order: g.Order, Epoch: g.Epoch})
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -274,16 +275,33 @@ func TestS30NewerVersionOfDeletedChain(t *testing.T) {
 
 // S30: a chain that the state has forgotten is created from its copies. Naive: they differ, or the
 // last one by hash is taken for the newest, and the others are deleted.
+//
+// The earlier contents expire, unless some node has one beside the newest, which then may never have been committed.
 func TestS30AdoptsTheNewestOrphan(t *testing.T) {
-	d := newDisks(t, Level)
-	d.do(d.upload(5, "a", "b"))
-	d.do(d.upload(2, "a", "b"))
-	empty := newRig(t, "a", "b", "c", "d")
-	empty.emptyReady("a", "b", "c", "d")
-	d.recoverFrom(empty.bytes())
-	d.list("a", "b", "c", "d")
-	d.do(NewPutChain("x", spec(3)))
-	d.wantVersions("2 5:replaced 1:replaced")
+	for _, c := range []struct {
+		level int
+		knew  []placement.NodeID // of the last commit, and have deleted what it replaced
+		want  string
+	}{
+		{feature.Unproven - 1, nil, "2 5:replaced 1:replaced"},
+		{Level, nil, "2 5:found 1:found"},
+		{Level, []placement.NodeID{"a"}, "2 5:found 1:found"},
+		{Level, []placement.NodeID{"b"}, "2 5:found 1:found"},
+		{Level, []placement.NodeID{"a", "b"}, "2 1:replaced"},
+	} {
+		d := newDisks(t, c.level)
+		d.do(d.upload(5, "a", "b"))
+		d.do(d.upload(2, "a", "b"))
+		for _, node := range c.knew {
+			d.held[node] = d.held[node][2:]
+		}
+		empty := newRigAt(t, c.level, "a", "b", "c", "d")
+		empty.emptyReady("a", "b", "c", "d")
+		d.recoverFrom(empty.bytes())
+		d.list("a", "b", "c", "d")
+		d.do(NewPutChain("x", spec(3)))
+		d.wantVersions(c.want)
+	}
 }
 
 // S30: a forgotten chain has adopted an upload, and then a node returns with an earlier content. If that node has the

@@ -122,7 +122,8 @@ func (w *World) refilled() error {
 func (w *World) suitable(c *placement.Chain) int {
 	v, count := w.Machine.View(), 0
 	for _, n := range w.nodes {
-		occupied := slices.Contains(c.Foreign, n.id) && !slices.Contains(c.LastResort, n.id)
+		givesWay := slices.Contains(c.LastResort, n.id) && v.LiveCount(c) > 0 // docs/internals/rules.md#s38
+		occupied := slices.Contains(c.Foreign, n.id) && !givesWay
 		if _, ok := v.EligibleHolder(c, n.id); ok && !occupied && (c.Holder(n.id) != nil || mayGet(v, c, v.Node(n.id))) {
 			count++
 		}

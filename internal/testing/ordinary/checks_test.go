@@ -86,7 +86,8 @@ func (d *day) canLeaveLowHost(holders []int) bool {
 	})
 }
 
-// checkShares checks that each good host has at least half of its share of the copies.
+// checkShares checks that each good host has at least half of its share of the copies. A worker may have fewer only if
+// short sessions make up its whole share, because lasting chains must not move to even those out.
 func (d *day) checkShares(held map[int]int, copies int) error {
 	all := d.hosts.running()
 	for _, host := range d.goodHosts() {
@@ -97,6 +98,9 @@ func (d *day) checkShares(held map[int]int, copies int) error {
 		share := min(d.shareOf(host, all, len(d.chains)*copies), len(d.chains))
 		if d.hosts.zone(host) != "" {
 			share = min(share, d.shareOf(host, d.inZoneOf(host, all), len(d.chains)))
+		}
+		if p, ok := d.work.(*pool); ok && held[host] > 0 && held[host]+p.sessionsOn(host) >= share {
+			continue
 		}
 		if held[host] < share/2 {
 			return fmt.Errorf("share: %s has less than half of %d: %v", d.hosts.name(host), share, held)

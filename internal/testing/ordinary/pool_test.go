@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
@@ -25,6 +26,7 @@ type pool struct {
 	placement api.NullString
 	broken    int
 	workers   []*testcluster.Worker // the latest process of each machine
+	sessions  []*atomic.Int32       // how many short sessions each machine runs
 }
 
 func (p *pool) prepare(d *day, _ *testcluster.Options) {
@@ -76,7 +78,7 @@ func (p *pool) create() {
 }
 
 // ownInPool is the service of the workers.
-func ownInPool(ctx context.Context, o holder.Ownership) error {
+func ownInPool(ctx context.Context, o holder.Ownership, sessions *atomic.Int32) error {
 	short, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
 	switch {
@@ -84,6 +86,8 @@ func ownInPool(ctx context.Context, o holder.Ownership) error {
 		awaitEnd(short, o)
 		return errors.New("its settings are wrong")
 	case strings.HasPrefix(o.Key, "session"):
+		sessions.Add(1)
+		defer sessions.Add(-1)
 		awaitEnd(short, o)
 		return worker.ErrIdle
 	}
@@ -98,6 +102,7 @@ func (p *pool) holders(chain string) []int {
 	return nil
 }
 
+func (p *pool) sessionsOn(i int) int     { return int(p.sessions[i-1].Load()) }
 func (p *pool) use(string) error         { return nil }
 func (p *pool) survives(lost []int) bool { return len(lost) < len(p.running()) }
 
@@ -118,12 +123,15 @@ func (p *pool) kill(i int)        { p.workers[i-1].Kill() }
 
 func (p *pool) add() int {
 	p.workers = append(p.workers, nil)
+	p.sessions = append(p.sessions, new(atomic.Int32))
 	p.restart(len(p.workers))
 	return len(p.workers)
 }
 
 func (p *pool) restart(i int) {
-	cfg := worker.Config{Pool: poolName, Name: p.name(i), Weight: p.size(i), Own: ownInPool}
+	sessions := p.sessions[i-1]
+	own := func(ctx context.Context, o holder.Ownership) error { return ownInPool(ctx, o, sessions) }
+	cfg := worker.Config{Pool: poolName, Name: p.name(i), Weight: p.size(i), Own: own}
 	p.workers[i-1] = p.cluster.StartWorker(cfg)
 }
 

@@ -152,9 +152,11 @@ func TestS36FittestHolderFirst(t *testing.T) {
 func TestS36LastArrivalLeavesFirst(t *testing.T) {
 	t.Parallel()
 	const tries = 20
-	f := newRingFleet(t, 3)
 	passedOn := 0
-	for range tries {
+	for try := range tries {
+		f := newScoredFleet(t, 4)
+		f.configure(func(c *placement.Config) { c.EvictShare = 0.05 })
+		f.create(placement.Spec{}, fmt.Sprint("c", try), 80, "n1", "n2", "n3", "n4") // all have the same fittest holder
 		f.run(11 * time.Minute)
 		f.decided = nil
 		f.passChain(4, 1)
@@ -166,7 +168,7 @@ func TestS36LastArrivalLeavesFirst(t *testing.T) {
 			passedOn++
 		}
 	}
-	if passedOn < tries/4 {
+	if passedOn < tries/3 {
 		t.Errorf("the last arrival leaves first in %d of %d tries", passedOn, tries)
 	}
 }

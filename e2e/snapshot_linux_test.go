@@ -3,7 +3,9 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
+	"os/exec"
 	"slices"
 	"strconv"
 	"strings"
@@ -46,12 +48,20 @@ func TestAdoptedDatabase(t *testing.T) {
 		return err
 	})
 	t.Log(m.must("chain", "adopt"))
+	mayBeGranted := false // by an attempt that got no answer; a refusal has the exit code 3
 	m.eventually(time.Minute, "the database is granted", func() error {
-		_, err := m.holdfast("chain", "grant", "shop", "--allow-data-loss", "--reason", "the logs are lost")
+		out, err := m.holdfast("chain", "grant", "shop", "--allow-data-loss", "--reason", "the logs are lost")
+		if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() != 3 {
+			mayBeGranted = true
+		}
+		if mayBeGranted && strings.Contains(out, "is not vacant") {
+			return nil
+		}
 		return err
 	})
 	answers("GET greeting", "hello")
-	if out := m.must("chain", "owner", "shop"); !strings.Contains(out, ":"+port) {
+	// Redis answers a moment before its node reports that the primary serves.
+	if out := m.must("chain", "owner", "shop", "--wait", "1m"); !strings.Contains(out, ":"+port) {
 		t.Errorf("the primary does not listen at port %s:\n%s", port, out)
 	}
 }

@@ -197,7 +197,8 @@ func (t *tx) noteAdoptedContent(c *placement.Chain, adopted UnlistedCopy, byOper
 
 // contentsBeside returns the hashes of the chain's other contents that some node has beside the adopted one. A
 // node deletes the old content when it learns that an upload is committed. If it has both, the upload may
-// have failed, and the other content may be the last one that a client was promised.
+// have failed, and the other content may be the last one that a client was promised. A version that was kept on
+// purpose looks the same on disk, so it is returned too.
 func (t *tx) contentsBeside(adopted UnlistedCopy) map[string]bool {
 	hashes := map[string]bool{}
 	for _, upload := range t.unlisted.ofChain(adopted.Chain) {

@@ -23,6 +23,8 @@ const (
 	scoreLagMax = 10 * time.Minute
 	// scoreDropPerShare estimates that effect: a node that takes a tenth more ownerships loses 0.15 of its score.
 	scoreDropPerShare = 1.5
+	// overwhelmedBelow is the score below which a node's new chains may be too heavy for any node.
+	overwhelmedBelow = 0.1
 )
 
 // handOverCandidate is a chain whose owner may be below the floor.
@@ -36,21 +38,27 @@ type handOverCandidate struct {
 // first, because they are the likely cause of the low score. If all did, a chain that makes every owner low would be
 // passed around for ever. For the same reason, each ownership of a chain has a hash of its own.
 //
+// If the owner's score has fallen to about 0, its new ownerships go last instead. One of them would probably overwhelm
+// the next owner too, and each hand-over interrupts the clients of that busy chain.
+//
 // Within each group, the chains with the fittest next owner go first. A node that is barely better would often be the
 // next one to fall below the floor.
 func (p *pass) examineOwnersInOrder(chains []*placement.Chain) {
-	var first, others []handOverCandidate
+	var first, others, last []handOverCandidate
 	for _, c := range chains {
 		o := p.view.Owner(c.ID)
 		hash := rand.NewPCG(chainset.Hash(c.ID), o.Token).Uint64()
 		x := handOverCandidate{chain: c, nextScore: p.expectedNextScore(c), hash: hash}
-		if p.Now.Sub(o.Since) < scoreLagMax && hash%2 == 0 {
+		switch isNew := p.Now.Sub(o.Since) < scoreLagMax; {
+		case isNew && p.scoreAsOwner(c, o.Node).Float() < overwhelmedBelow:
+			last = append(last, x)
+		case isNew && hash%2 == 0:
 			first = append(first, x)
-		} else {
+		default:
 			others = append(others, x)
 		}
 	}
-	for _, group := range [][]handOverCandidate{first, others} {
+	for _, group := range [][]handOverCandidate{first, others, last} {
 		slices.SortFunc(group, func(a, b handOverCandidate) int {
 			return cmp.Or(cmp.Compare(b.nextScore, a.nextScore), cmp.Compare(a.hash, b.hash))
 		})

@@ -188,11 +188,33 @@ func TestS36HotChainComesToRest(t *testing.T) {
 			return
 		}
 		rows := rowsOf("*", 0.9, 0.9, 0.9, 0.9)
-		rows[owner[1]-'1'].Score = 0
+		rows[owner[1]-'1'].Score = placement.ScoreOne / 5
 		f.push(time.Hour, rows)
 		f.run(time.Minute)
 	}
 	t.Errorf("after an hour and %d hand-overs, the nodes own %v chains", len(f.decided), f.owners(4))
+}
+
+// A chain that is too heavy for any node cannot come to rest. Each owner gives up its other chains before that one.
+func TestS36OverwhelmingChainLeavesLast(t *testing.T) {
+	t.Parallel()
+	f := newRingFleet(t, 3)
+	f.run(15 * time.Minute)
+	f.decided = nil
+	f.passChain(4, 1)
+	heavy := f.decided[0].Chain
+	f.decided = nil
+	for range 120 {
+		owner := f.Machine.View().Owner(heavy).Node
+		rows := rowsOf("*", 0.9, 0.9, 0.9, 0.9)
+		rows[owner[1]-'1'].Score = 0
+		f.push(time.Hour, rows)
+		f.run(time.Minute)
+	}
+	handOvers := slices.DeleteFunc(f.decided, func(d placement.Decision) bool { return d.Chain != heavy })
+	if len(handOvers) > 12 {
+		t.Errorf("the chain moves %d times in two hours, want at most once in ten minutes", len(handOvers))
+	}
 }
 
 // The fittest node does not get two rounds in a row if another one is nearly as fit, because its score may be late.

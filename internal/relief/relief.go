@@ -10,9 +10,9 @@
 // stays low. A round of hand-overs is the share of the chains that the node owns. After five rounds, it is that of
 // all its chains.
 //
-//   - Under pushed scores, half of the ownerships that began in the last ten minutes are handed over first. Otherwise,
-//     the chains with the fittest other holder go first. In that order, a node counts as less fit for ten minutes
-//     after it has taken chains.
+//   - Under pushed scores, half of the ownerships that began in the last ten minutes are handed over first. Below a
+//     score of 0.1, all of those go last instead. Otherwise, the chains with the fittest other holder go first. In
+//     that order, a node counts as less fit for ten minutes after it has taken chains.
 //   - A chain goes to the fittest node. That node has rounds, too: it takes its own share or that of the giver,
 //     whichever is larger.
 //   - After its rest, a node is refilled in such rounds. Clearing the table ends the rest.

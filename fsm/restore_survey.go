@@ -195,14 +195,13 @@ func (t *tx) noteAdoptedContent(c *placement.Chain, adopted UnlistedCopy, byOper
 	t.versions.set(p) // no notification: the chain's own change wakes the nodes
 }
 
-// contentsBeside returns the hashes of the chain's other contents that some node has beside the adopted one. A
-// node deletes the old content when it learns that an upload is committed. If it has both, the upload may
-// have failed, and the other content may be the last one that a client was promised. A version that was kept on
-// purpose looks the same on disk, so it is returned too.
+// contentsBeside returns the hashes of the chain's other contents that some node has beside its upload of the
+// adopted one. When a node learns of a commit, it deletes the old content, or records the upload's version. If it
+// has done neither, the upload may have failed, and the other content may be the last one that a client was promised.
 func (t *tx) contentsBeside(adopted UnlistedCopy) map[string]bool {
 	hashes := map[string]bool{}
 	for _, upload := range t.unlisted.ofChain(adopted.Chain) {
-		if upload.SHA256 != adopted.SHA256 {
+		if upload.SHA256 != adopted.SHA256 || !upload.Order.isUpload() {
 			continue
 		}
 		for _, s := range t.unlisted.onNode(upload.Node, upload.Chain) {

@@ -28,8 +28,7 @@ func firstUploadOrder(epoch placement.Epoch) Order {
 	return orderOfVersion(placement.Revision(epoch)) + 1
 }
 
-// isUpload reports whether the copy came from an upload. The node does not record whether the upload was
-// committed.
+// isUpload reports whether the copy came from an upload, which may or may not have been committed.
 func (o Order) isUpload() bool { return o%2 == 1 }
 
 // version returns the version of a committed content, or the one that an upload was meant to follow.

@@ -252,7 +252,9 @@ func (r *run) examine(c *chain, now time.Time) {
 
 // enqueueWork queues what may be started on a chain without a job.
 func (r *run) enqueueWork(c *chain) {
-	if len(c.plan.Pulls) > 0 {
+	// On a full disk, recording a commit fails until the drops have made room.
+	dropsFirst := len(c.plan.Drops)+len(c.plan.Proofs) > 0 && c.mustRecordCommit()
+	if len(c.plan.Pulls) > 0 && !dropsFirst {
 		c.enqueue(r.pulls, pulls.Rank(c.cause(), c.plan.Pulls[0].Epoch))
 	}
 	if len(c.plan.Drops) > 0 {

@@ -164,7 +164,8 @@ func (p *Plan) ready(task placement.Task, keep []placement.Kept, copies []Copy) 
 		p.report(Copy{Chain: task.Chain, Epoch: task.Epoch, SHA256: task.SHA256()}, placement.ReportLost)
 		return
 	}
-	if now.foreign() { // two clusters used the same epoch, so the inventory alone made it ready
+	// The copy is foreign if two clusters used the same epoch, so that the inventory alone made it ready.
+	if now.foreign() || mustRecordCommit(task, keep, copies) {
 		task.Adopt = true
 		p.Pulls = append(p.Pulls, task)
 	}
@@ -172,6 +173,22 @@ func (p *Plan) ready(task placement.Task, keep []placement.Kept, copies []Copy) 
 		return erasure.Facts{Unproven: c.forgottenBy(&task), Obsolete: task.Settled && superseded(task, c)}
 	})
 	p.Drops = append(p.Drops, old...)
+}
+
+// mustRecordCommit reports whether the current copy is an upload that would look failed after a loss of the logs. The
+// usual sign of a commit is that the older contents are gone. If one is kept, a pull records the upload's version
+// instead (docs/internals/rules.md#s30).
+func mustRecordCommit(task placement.Task, keep []placement.Kept, copies []Copy) bool {
+	if task.Phase != placement.Ready || !task.Settled || task.Content == nil {
+		return false
+	}
+	upload := current(task, copies)
+	if upload == nil || upload.foreign() || !upload.Staged || upload.Base > task.Content.Version {
+		return false
+	}
+	return slices.ContainsFunc(copies, func(c Copy) bool {
+		return c.Epoch == task.Epoch && superseded(task, c) && c.kept(keep, copies)
+	})
 }
 
 func (p *Plan) dropping(task placement.Task, keep []placement.Kept, copies []Copy, now time.Time) {

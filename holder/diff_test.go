@@ -32,6 +32,9 @@ func TestDiffTable(t *testing.T) {
 				d.List = append(d.List, parseTask(t, words[1:]))
 			case "discard":
 				d.Discard = append(d.Discard, parseDiscard(t, words[1:]))
+			case "keep":
+				c := parseCopy(t, words[1:])
+				d.Keep = append(d.Keep, placement.Kept{Chain: c.Chain, Epoch: c.Epoch, SHA256: c.SHA256})
 			case "held":
 				held = append(held, parseCopy(t, words[1:]))
 			default:

@@ -92,7 +92,8 @@ type Copy struct {
 	SizeBytes int64  // without content it may change: the cluster follows each regular listing
 	// Staged marks bytes that a client's PUT stored here. They may still be committed as
 	// the successor of content version Base, so they are not superseded until the chain has
-	// moved past Base (docs/internals/rules.md#s3).
+	// moved past Base (docs/internals/rules.md#s3). A pull for a ready task says that they are
+	// committed: it clears Staged, and sets Version.
 	Staged bool
 	Base   placement.Revision // 0 = to be the chain's first content
 	// Version is the content version that a pull has copied, for a recovery to tell the newest copy

@@ -74,10 +74,17 @@ func (r *run) slots(kind func(*job) bool) pulls.Slots {
 
 // cause returns why the copy of the chain is being made, or "" if it is not.
 func (c *chain) cause() placement.Cause {
+	if c.mustRecordCommit() {
+		return placement.CauseBalance // the least urgent cause, which interrupts nothing
+	}
 	if c.task == nil || c.task.Phase != placement.Pulling {
 		return ""
 	}
 	return c.task.Cause
+}
+
+func (c *chain) mustRecordCommit() bool {
+	return c.task != nil && mustRecordCommit(*c.task, c.keep, c.copies)
 }
 
 // start takes chains from a queue, in order, while work of that kind may be started. begin
@@ -145,7 +152,9 @@ func (r *run) startPull(c *chain, task placement.Task) *job {
 		j.totalBytes.Store(total)
 		j.doneBytes.Store(done)
 	}}
-	r.cfg.Logger.Info("pulling", "chain", a.Chain, "epoch", a.Epoch, "sha256", a.SHA256(), "sources", len(a.Sources))
+	if !c.mustRecordCommit() {
+		r.cfg.Logger.Info("pulling", "chain", a.Chain, "epoch", a.Epoch, "sha256", a.SHA256(), "sources", len(a.Sources))
+	}
 	r.spawn(func() {
 		defer cancel()
 		short, err := r.checkSpace(&task)

@@ -49,3 +49,35 @@ func TestLoopInterruptsBalance(t *testing.T) {
 		}
 	})
 }
+
+// uploadBesideKept returns the copies of a chain b that has a commit to record, and a function that gives it its task.
+func uploadBesideKept() ([]Copy, func(*placement.Tasks)) {
+	copies := []Copy{{Chain: "b", Epoch: 4, SHA256: "v1"}, {Chain: "b", Epoch: 4, SHA256: "v2", Staged: true, Base: 3}}
+	return copies, func(d *placement.Tasks) {
+		d.List = append(d.List, task("b", placement.Ready, 4, "v2"))
+		d.Keep = []placement.Kept{{Chain: "b", Epoch: 4, SHA256: "v1"}}
+	}
+}
+
+func TestRecordingCommitInterruptsNothing(t *testing.T) {
+	copies, commit := uploadBesideKept()
+	inBubble(t, Config{MaxPulls: 1}, copies, func(h *harness) {
+		h.runner.pull = takeAMinute
+		h.state.only(pullFor(placement.CauseBalance, "a", 1))
+		h.advance(10 * time.Second)
+		h.state.set(commit)
+		h.advance(time.Minute)
+		h.wantCalls("pull a 1, pulled a 1, pull b 4")
+	})
+}
+
+// On a full disk, the commit cannot be recorded before the drop has made room.
+func TestDropsGoBeforeRecordingCommit(t *testing.T) {
+	copies, commit := uploadBesideKept()
+	inBubble(t, Config{}, append(copies, Copy{Chain: "b", Epoch: 2, SHA256: "v0"}), func(h *harness) {
+		h.runner.pull = takeAMinute
+		h.state.set(commit)
+		h.advance(10 * time.Second)
+		h.wantCalls("drop b 2, dropped b 2, pull b 4")
+	})
+}

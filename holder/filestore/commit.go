@@ -33,6 +33,23 @@ func (s *Store) commit(ctx context.Context, r record, content *draft) error {
 	return nil
 }
 
+// recordCommit replaces the record of a committed upload by r, which has its version. If the same bytes have been
+// uploaded again after a later version, the record stays staged, because that upload may still be committed.
+func (s *Store) recordCommit(ctx context.Context, r record) error {
+	release, err := s.acquire(ctx, r.Chain)
+	if err != nil {
+		return err
+	}
+	defer release()
+	if have, ok := s.find(r.key()); !ok || !have.Staged || have.Base > r.Base {
+		return nil
+	}
+	if err := s.commitLocked(r, nil); err != nil {
+		return fmt.Errorf("record the version of chain %s: %w", r.Chain, noSpace(err))
+	}
+	return nil
+}
+
 // commitLocked makes a copy durable, and adds it to the index. The caller holds the chain's
 // semaphore.
 func (s *Store) commitLocked(r record, content *draft) error {

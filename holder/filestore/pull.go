@@ -35,7 +35,10 @@ func (s *Store) Pull(ctx context.Context, a holder.Assignment) error {
 		return err
 	}
 	if have, ok := s.find(want.key()); ok && !have.foreign {
-		if ok, err := s.intact(have); ok || err != nil {
+		switch ok, err := s.intact(have); {
+		case ok && a.Phase == placement.Ready:
+			return s.recordCommit(ctx, want)
+		case ok || err != nil:
 			return err
 		}
 	}

@@ -26,11 +26,31 @@ func (n *node) begin(list []placement.Task) {
 		if slices.ContainsFunc(n.pulls, func(p pull) bool { return p.a.Chain == a.Chain }) {
 			continue
 		}
+		if a.Phase == placement.Ready && n.recordCommit(&a) {
+			continue
+		}
 		p := pull{a: a, began: w.now, told: w.now}
 		p.done = w.now.Add(n.pullTime())
 		p.stalled = w.chance("pull stalled", 20)
 		n.pulls = append(n.pulls, p)
 	}
+}
+
+// recordCommit gives the upload of a ready task its version, and reports whether there is such an upload.
+func (n *node) recordCommit(a *placement.Task) bool {
+	i := slices.IndexFunc(n.disk, func(c holder.Copy) bool {
+		return c.Chain == a.Chain && c.Epoch == a.Epoch && c.SHA256 == a.SHA256() && c.Staged && !c.Foreign
+	})
+	if i < 0 {
+		return false
+	}
+	c := n.disk[i]
+	c.Staged = false
+	c.Base = 0
+	c.Version = a.Content.Version
+	n.wrong[c] = n.wrong[n.disk[i]]
+	n.store(c)
+	return true
 }
 
 // pullTime returns how long a pull takes: seconds, or longer than any cooldown and deadline.

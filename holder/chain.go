@@ -224,6 +224,7 @@ func (r *run) examine(c *chain, now time.Time) {
 	c.plan = Plan{}
 	c.plan.compare(c.task, c.discards, c.keep, c.copies, now)
 	c.plan.sort()
+	c.putDropsFirst()
 	r.stopObsolete(c)
 	lacks := c.task != nil && c.task.Adopt && len(c.plan.Pulls)+len(c.plan.Reports) == 0
 	if lacks && c.since > c.listed.view.index {
@@ -250,11 +251,22 @@ func (r *run) examine(c *chain, now time.Time) {
 	}
 }
 
+// putDropsFirst makes sure that recording a commit delays no drop. On a full disk, it fails until there is room.
+func (c *chain) putDropsFirst() {
+	if len(c.plan.Drops)+len(c.plan.Proofs) == 0 {
+		return
+	}
+	if c.mustRecordCommit() {
+		c.plan.Pulls = nil
+	}
+	if c.retry != nil && c.retry.recordsCommit {
+		c.retry = nil
+	}
+}
+
 // enqueueWork queues what may be started on a chain without a job.
 func (r *run) enqueueWork(c *chain) {
-	// On a full disk, recording a commit fails until the drops have made room.
-	dropsFirst := len(c.plan.Drops)+len(c.plan.Proofs) > 0 && c.mustRecordCommit()
-	if len(c.plan.Pulls) > 0 && !dropsFirst {
+	if len(c.plan.Pulls) > 0 {
 		c.enqueue(r.pulls, pulls.Rank(c.cause(), c.plan.Pulls[0].Epoch))
 	}
 	if len(c.plan.Drops) > 0 {

@@ -177,13 +177,14 @@ func (p *Plan) ready(task placement.Task, keep []placement.Kept, copies []Copy) 
 
 // mustRecordCommit reports whether the current copy is an upload that would look failed after a loss of the logs. The
 // usual sign of a commit is that the older contents are gone. If one is kept, a pull records the upload's version
-// instead (docs/internals/rules.md#s30).
+// instead (docs/internals/rules.md#s30). Bytes that were uploaded again stay staged: with their version, they would
+// rank below an upload that failed in between.
 func mustRecordCommit(task placement.Task, keep []placement.Kept, copies []Copy) bool {
 	if task.Phase != placement.Ready || !task.Settled || task.Content == nil {
 		return false
 	}
 	upload := current(task, copies)
-	if upload == nil || upload.foreign() || !upload.Staged || upload.Base > task.Content.Version {
+	if upload == nil || upload.foreign() || !upload.Staged || upload.Base >= task.Content.Version {
 		return false
 	}
 	return slices.ContainsFunc(copies, func(c Copy) bool {

@@ -25,7 +25,8 @@ type Runner interface {
 	//
 	// If the same content is already here under another epoch, or as a foreign copy, Pull
 	// uses it, and needs no sources. Without a content hash, only the copy that Adopt
-	// refers to counts as the same.
+	// refers to counts as the same. If the task is ready and its copy is staged, Pull records
+	// the copy as committed: it clears Staged, and sets Version.
 	//
 	// When Pull returns nil, the copy is durable, and Held lists it as not foreign. Pull
 	// returns soon after ctx ends.
@@ -92,8 +93,7 @@ type Copy struct {
 	SizeBytes int64  // without content it may change: the cluster follows each regular listing
 	// Staged marks bytes that a client's PUT stored here. They may still be committed as
 	// the successor of content version Base, so they are not superseded until the chain has
-	// moved past Base (docs/internals/rules.md#s3). A pull for a ready task says that they are
-	// committed: it clears Staged, and sets Version.
+	// moved past Base (docs/internals/rules.md#s3).
 	Staged bool
 	Base   placement.Revision // 0 = to be the chain's first content
 	// Version is the content version that a pull has copied, for a recovery to tell the newest copy

@@ -23,6 +23,8 @@ type job struct {
 	stopped bool   // cancelled as no longer needed
 	settled uint64 // number of the listing that will show its effect; 0 = still running
 
+	recordsCommit bool // the pull copies nothing; see mustRecordCommit
+
 	doneBytes, totalBytes atomic.Int64
 	reportedBytes         int64 // progress last reported
 }
@@ -34,6 +36,8 @@ type retry struct {
 	failures int
 	next     time.Time
 	failed   *placement.ReportItem // to be reported; nil = none
+
+	recordsCommit bool // as in the job that failed
 }
 
 // stopObsolete cancels a pull that the task no longer asks for, and a proof that the plan
@@ -41,7 +45,7 @@ type retry struct {
 func (r *run) stopObsolete(c *chain) {
 	j := c.job
 	switch {
-	case j == nil || j.stopped:
+	case j == nil || j.stopped || j.recordsCommit:
 	case j.pulling() && !c.wants(j.pull):
 		r.cfg.Logger.Info("pull cancelled: no longer needed", "chain", c.id, "epoch", j.pull.Epoch)
 		j.stopped = true
@@ -144,7 +148,7 @@ func (r *run) startProofs() {
 
 func (r *run) startPull(c *chain, task placement.Task) *job {
 	ctx, cancel := context.WithCancel(r.ctx)
-	j := &job{pull: &task, cancel: cancel}
+	j := &job{pull: &task, cancel: cancel, recordsCommit: c.mustRecordCommit()}
 	if task.Content != nil {
 		j.size = task.Content.Size
 	}
@@ -152,7 +156,7 @@ func (r *run) startPull(c *chain, task placement.Task) *job {
 		j.totalBytes.Store(total)
 		j.doneBytes.Store(done)
 	}}
-	if !c.mustRecordCommit() {
+	if !j.recordsCommit {
 		r.cfg.Logger.Info("pulling", "chain", a.Chain, "epoch", a.Epoch, "sha256", a.SHA256(), "sources", len(a.Sources))
 	}
 	r.spawn(func() {
@@ -279,6 +283,7 @@ func (r *run) finishJob(c *chain, j *job, err error, now time.Time) {
 	}
 	id, t := c.id, c.retry
 	t.failures++
+	t.recordsCommit = j.recordsCommit
 	t.next = now.Add(r.backoff(t.failures))
 	noSpace := errors.Is(err, ErrNoSpace)
 	if noSpace {

@@ -81,3 +81,15 @@ func TestDropsGoBeforeRecordingCommit(t *testing.T) {
 		h.wantCalls("drop b 2, dropped b 2, pull b 4")
 	})
 }
+
+func TestFailedRecordingDelaysNoPurge(t *testing.T) {
+	copies, commit := uploadBesideKept()
+	inBubble(t, Config{}, copies, func(h *harness) {
+		h.runner.pull = func(context.Context, Assignment) error { return ErrNoSpace }
+		h.state.set(commit)
+		h.advance(time.Second)
+		h.state.set(func(d *placement.Tasks) { d.Keep = nil })
+		h.advance(time.Second)
+		h.wantCalls("pull b 4, pull b 4: " + ErrNoSpace.Error() + ", drop b 4, dropped b 4")
+	})
+}

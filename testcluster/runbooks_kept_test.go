@@ -25,7 +25,6 @@ func TestS30KeptVersionExpiresAfterAdoption(t *testing.T) {
 			"small":    {0, []string{"a", "b"}},
 			"large":    {filestore.SmallBytes, []string{"a", "b"}},
 			"replaced": {0, []string{"a", "b", "c"}},
-			"repeated": {0, []string{"a", "b", "b"}},
 		}
 		latest := map[string]string{}
 		for id, u := range uploads {
@@ -44,7 +43,6 @@ func TestS30KeptVersionExpiresAfterAdoption(t *testing.T) {
 				d.Advance(time.Second)
 			}
 		}
-		d.Advance(time.Minute) // a node notices a repeated upload at its next listing
 
 		old := d.Nodes()
 		d.kill(old)

@@ -34,14 +34,14 @@ func (s *Store) commit(ctx context.Context, r record, content *draft) error {
 }
 
 // recordCommit replaces the record of a committed upload by r, which has its version. If the same bytes have been
-// uploaded again after a later version, the record stays staged, because that upload may still be committed.
+// uploaded again since that version, the record stays staged, because that upload may still be committed.
 func (s *Store) recordCommit(ctx context.Context, r record) error {
 	release, err := s.acquire(ctx, r.Chain)
 	if err != nil {
 		return err
 	}
 	defer release()
-	if have, ok := s.find(r.key()); !ok || !have.Staged || have.Base > r.Base {
+	if have, ok := s.find(r.key()); !ok || !have.Staged || have.Base >= r.Base {
 		return nil
 	}
 	if err := s.commitLocked(r, nil); err != nil {

@@ -6,10 +6,10 @@ import (
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// S30: the pull of a ready task records an upload's version, unless the upload follows a later one.
+// S30: the pull of a ready task records an upload's version, unless the bytes were uploaded again since.
 func TestPullRecordsCommit(t *testing.T) {
 	for _, size := range []int{100, SmallBytes + 1} {
-		for base, wantVersion := range map[placement.Revision]placement.Revision{5: 9, 9: 9, 10: 0} {
+		for base, wantVersion := range map[placement.Revision]placement.Revision{5: 9, 9: 0, 10: 0} {
 			s := openStore(t, t.TempDir(), Config{ShareSmall: func() bool { return true }})
 			data, c := content(1, size)
 			c.Version = 9

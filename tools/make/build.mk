@@ -19,6 +19,11 @@ libraries: ## build the worker libraries in bin/libraries: a wheel and an npm pa
 	cd bin/libraries/source && npm ci --ignore-scripts --no-audit --no-fund --silent && npm pack --silent --pack-destination ..
 	rm -rf bin/libraries/source
 
+# The examples with many dependencies of their own. This only fills the build cache.
+examples:
+	$(GO) build -C examples/embed -tags $(TAGS) -o /dev/null .
+	$(GO) build -C examples/tenants -tags $(TAGS) -o /dev/null .
+
 # The last commits of the feature levels 1, 2 and so on. make e2e builds only the releases.
 # The data of the others is in e2e/testdata/olddata.
 LEVELS   := a64941d92af28f9536fddf64ca23598de7edae0e b6b566128fe5c53b2d182c8b3e566b94c52c0e98 \

@@ -82,7 +82,10 @@ sweep: ## run the long tests, and more random seeds
 ## EXCEPT=./dir leaves out a package. COUNT=n repeats the tests.
 
 sweep-short: ## the same, with only the tests that make test leaves out, and few seeds
-	@HOLDFAST_SWEEP=short $(SWEEP) -run '$(call swept,sweep\.Long|sweep\.Only)'
+	@HOLDFAST_SWEEP=short $(SWEEP) -skip '$(SKIP)' \
+		-run '$(or $(filter-out .,$(RUN)),$(call swept,sweep\.Long|sweep\.Only))'
+
+## RUN=regexp chooses its tests, and SKIP=regexp leaves some out.
 
 sim: ## simulate clusters with faults
 	HOLDFAST_SWEEP=1 HOLDFAST_SEED=$(SEED) HOLDFAST_SEEDS=$(SEEDS) $(GO) test -tags $(TAGS) -count=$(COUNT) -timeout 12h -v -run 'Sim(Verdicts)?$$' ./internal/testing/sim

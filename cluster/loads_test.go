@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -85,6 +86,39 @@ func TestMeasuredLoads(t *testing.T) {
 		for id := range load {
 			if c := w.lead().node.View().Chain(id); len(c.Moves) > 0 || c.LastRebalance != 0 {
 				t.Errorf("a copy of chain %s was moved", id)
+			}
+		}
+	})
+}
+
+// A chain becomes hot while another node owns it. When it returns, its first owner must not go on with its old average.
+func TestLoadOfReturningChain(t *testing.T) {
+	withOwners(t, []float64{1, 1, 1}, 1, func(w *owners) {
+		id := chain(0)
+		owner := func() placement.NodeID { return w.lead().node.View().Owner(id).Node }
+		report := func(load float64, seconds int) {
+			t.Helper()
+			for range seconds {
+				before := w.loads()[id]
+				if node := owner(); node != "" {
+					if err := w.members[string(node)].node.ReportLoad(id, load); err != nil {
+						t.Fatal(err)
+					}
+				}
+				advance(time.Second)
+				if now := w.loads()[id]; now < before {
+					t.Fatalf("the load fell from %d to %d", before, now)
+				}
+			}
+		}
+		first := owner()
+		second := map[placement.NodeID]placement.NodeID{"n1": "n2", "n2": "n3", "n3": "n1"}[first]
+		report(10, 20)
+		for _, to := range []placement.NodeID{second, first} {
+			w.do(&fsm.HandOver{Chain: id, To: to, Cause: placement.YieldOperator})
+			report(300, 180)
+			if load := w.loads()[id]; owner() != to || load < 225_000 {
+				t.Fatalf("node %s owns the chain with the load %d; want %s and about 300000", owner(), load, to)
 			}
 		}
 	})

@@ -99,3 +99,26 @@ func TestLoadsAreSent(t *testing.T) {
 		}
 	})
 }
+
+// An average ends with the ownership. A long pause between readings, or never having been the owner, does not end it.
+func TestLoadEndsWithOwnership(t *testing.T) {
+	var now time.Duration
+	owned := map[placement.ChainID]bool{"stays": true, "leaves": true, "unowned": false}
+	l := NewLoads(LoadsConfig{
+		Committed: func(placement.ChainID) (placement.Load, bool) { return placement.Load{}, false },
+		Monotonic: func() time.Duration { return now },
+		Owns:      func(id placement.ChainID) bool { return owned[id] },
+	})
+	for id := range owned {
+		if err := l.Report(id, 1); err != nil {
+			t.Fatal(err)
+		}
+	}
+	l.unsentLoads()
+	owned["leaves"] = false
+	now += 2 * time.Minute
+	want := map[placement.ChainID]int64{"stays": 1000, "unowned": 1000}
+	if got := l.unsentLoads(); !maps.Equal(got, want) {
+		t.Errorf("the loads are %v, want %v", got, want)
+	}
+}

@@ -260,7 +260,9 @@ func (t *tx) findChainVersions(
 	for i := range items {
 		item := &items[i]
 		at := t.rankCopy(p, c, n, item)
-		switch k := p.indexOfHash(item.SHA256); {
+		k := p.indexOfHash(item.SHA256)
+		wasHidden := k >= 0 && p.versions[k].awaitsCopyReport()
+		switch {
 		case item.SHA256 == "" || item.Epoch == 0:
 		case item.Foreign && t.level >= feature.Steady: // its epoch and version are another cluster's
 		case item.Foreign:
@@ -293,6 +295,9 @@ func (t *tx) findChainVersions(
 			}
 			changed = true
 		}
+		if wasHidden {
+			t.restartGrace(&p.versions[k])
+		}
 	}
 	if c != nil && p.searchSince == 0 && t.rollForward(p, c, n, foreign) {
 		// Forget the node's kept copy of the replaced content if the inventory shows that it is gone.
@@ -308,6 +313,13 @@ func (t *tx) findChainVersions(
 		return !x.Foreign && slices.Contains(kept, placement.Kept{Chain: id, Epoch: x.Epoch, SHA256: x.SHA256}) &&
 			(current == nil || x.SHA256 != current.SHA256())
 	})
+}
+
+// restartGrace gives a version the whole grace once its first copy is reported. No operator could see it before.
+func (t *tx) restartGrace(v *Version) {
+	if t.level >= feature.LateCopy && len(v.Copies) > 0 && v.Expires != placement.Never {
+		v.Expires = max(v.Expires, t.now.Add(t.config.DeleteGrace))
+	}
 }
 
 // belongsToVersion reports whether a reported copy with a kept version's hash belongs to that version, and not to

@@ -431,3 +431,27 @@ func TestGoldenSnapshotWithVersions(t *testing.T) {
 	}
 	d.wantVersions("lost[a c d] 9:uncommitted 1:replaced")
 }
+
+// S30: after every log is lost, a chain goes forward before any node has listed its old content. That version is not
+// shown until a node does, so its grace must begin then.
+func TestS30GraceBeginsWithFirstCopy(t *testing.T) {
+	for level, want := range map[int]string{feature.LateCopy - 1: "2", Level: "2 1:replaced"} {
+		d := newDisks(t, level)
+		saved := d.bytes()
+		d.upload(2, "a")
+		d.held["a"] = d.held["a"][1:]
+		late := d.held["b"]
+		d.held["b"], d.held["c"] = nil, nil
+		d.recoverFrom(saved)
+		d.list("b", "c", "d", "a")
+		d.wantVersions("2")
+		d.pass(23 * time.Hour)
+		d.held["b"] = late
+		d.list("b")
+		d.wantVersions("2 1:replaced")
+		d.pass(2 * time.Hour)
+		d.wantVersions(want)
+		d.pass(23 * time.Hour)
+		d.wantVersions("2")
+	}
+}

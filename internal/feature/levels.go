@@ -63,6 +63,7 @@ const (
 	Reverted = 15 // an inventory does not forget a deleted content that a revert is taking over
 	Ceilings = 15 // grants notice data that went back in time, or is from another cluster
 	Unproven = 15 // a content beside an adopted upload does not expire
+	LateCopy = 15 // the grace of a replaced content begins when its first copy is listed
 	OnlyVote = 15 // the successor of the only voter demotes it; the log is unchanged
 
 	SameTable = 15 // a flow knows whether the scores that caused it have changed

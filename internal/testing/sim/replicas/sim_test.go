@@ -141,3 +141,13 @@ func TestAdoptedUploadErasesNothing(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// S30: after every log is lost, a chain goes forward, or is reverted, before any node has listed its content. When a
+// late node does, that content must stay for the whole grace.
+func TestLateCopyGetsWholeGrace(t *testing.T) {
+	for _, seed := range []uint64{1141539625627230980, 1141539625627231364} {
+		if err := New(Options{Seed: seed}).Run(); err != nil {
+			t.Error(err)
+		}
+	}
+}

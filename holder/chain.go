@@ -224,7 +224,7 @@ func (r *run) examine(c *chain, now time.Time) {
 	c.plan = Plan{}
 	c.plan.compare(c.task, c.discards, c.keep, c.copies, now)
 	c.plan.sort()
-	c.putDropsFirst()
+	r.planCommitRecord(c)
 	r.stopObsolete(c)
 	lacks := c.task != nil && c.task.Adopt && len(c.plan.Pulls)+len(c.plan.Reports) == 0
 	if lacks && c.since > c.listed.view.index {
@@ -251,16 +251,16 @@ func (r *run) examine(c *chain, now time.Time) {
 	}
 }
 
-// putDropsFirst makes sure that recording a commit delays no drop. On a full disk, it fails until there is room.
-func (c *chain) putDropsFirst() {
-	if len(c.plan.Drops)+len(c.plan.Proofs) == 0 {
-		return
-	}
-	if c.mustRecordCommit() {
-		c.plan.Pulls = nil
-	}
-	if c.retry != nil && c.retry.recordsCommit {
-		c.retry = nil
+// planCommitRecord adds the pull that records a commit. That must delay no drop, because on a full disk it fails
+// until there is room.
+func (r *run) planCommitRecord(c *chain) {
+	switch {
+	case len(c.plan.Drops)+len(c.plan.Proofs) > 0:
+		if c.retry != nil && c.retry.recordsCommit {
+			c.retry = nil
+		}
+	case r.tasks.EmptyReady && c.mustRecordCommit():
+		c.plan.pullLocal(*c.task)
 	}
 }
 

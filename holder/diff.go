@@ -49,7 +49,11 @@ func Diff(d placement.Tasks, held []Copy, now time.Time) Plan {
 	keep := keptByChain(d.Keep)
 	var p Plan
 	for _, id := range slices.Sorted(maps.Keys(tasks)) {
-		p.task(*tasks[id], keep[id], copiesOf(held, id), now)
+		task, copies := *tasks[id], copiesOf(held, id)
+		p.task(task, keep[id], copies, now)
+		if d.EmptyReady && mustRecordCommit(task, keep[id], copies) {
+			p.pullLocal(task)
+		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(discards)) {
 		p.discards(tasks[id], discards[id], keep[id], copiesOf(held, id))
@@ -164,10 +168,8 @@ func (p *Plan) ready(task placement.Task, keep []placement.Kept, copies []Copy) 
 		p.report(Copy{Chain: task.Chain, Epoch: task.Epoch, SHA256: task.SHA256()}, placement.ReportLost)
 		return
 	}
-	// The copy is foreign if two clusters used the same epoch, so that the inventory alone made it ready.
-	if now.foreign() || mustRecordCommit(task, keep, copies) {
-		task.Adopt = true
-		p.Pulls = append(p.Pulls, task)
+	if now.foreign() { // two clusters used the same epoch, so the inventory alone made it ready
+		p.pullLocal(task)
 	}
 	old := erasable(copies, keep, func(c Copy) erasure.Facts {
 		return erasure.Facts{Unproven: c.forgottenBy(&task), Obsolete: task.Settled && superseded(task, c)}
@@ -175,10 +177,18 @@ func (p *Plan) ready(task placement.Task, keep []placement.Kept, copies []Copy) 
 	p.Drops = append(p.Drops, old...)
 }
 
+// pullLocal adds a pull that uses the bytes that are here already.
+func (p *Plan) pullLocal(task placement.Task) {
+	task.Adopt = true
+	p.Pulls = append(p.Pulls, task)
+}
+
 // mustRecordCommit reports whether the current copy is an upload that would look failed after a loss of the logs. The
 // usual sign of a commit is that the older contents are gone. If one is kept, a pull records the upload's version
 // instead (docs/internals/rules.md#s30). Bytes that were uploaded again stay staged: with their version, they would
 // rank below an upload that failed in between.
+//
+// Only the built-in store can record a commit. Callers know it by [placement.Tasks.EmptyReady].
 func mustRecordCommit(task placement.Task, keep []placement.Kept, copies []Copy) bool {
 	if task.Phase != placement.Ready || !task.Settled || task.Content == nil {
 		return false

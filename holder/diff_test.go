@@ -23,7 +23,7 @@ func TestDiffTable(t *testing.T) {
 		if td.HasArg("now") {
 			td.ScanArgs(t, "now", &now)
 		}
-		var d placement.Tasks
+		d := placement.Tasks{EmptyReady: td.HasArg("built-in")}
 		var held []Copy
 		for line := range strings.Lines(td.Input) {
 			words := strings.Fields(line)

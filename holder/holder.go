@@ -25,8 +25,7 @@ type Runner interface {
 	//
 	// If the same content is already here under another epoch, or as a foreign copy, Pull
 	// uses it, and needs no sources. Without a content hash, only the copy that Adopt
-	// refers to counts as the same. If the task is ready and its copy is staged, Pull records
-	// the copy as committed: it clears Staged, and sets Version.
+	// refers to counts as the same.
 	//
 	// When Pull returns nil, the copy is durable, and Held lists it as not foreign. Pull
 	// returns soon after ctx ends.

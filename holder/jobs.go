@@ -45,9 +45,11 @@ type retry struct {
 func (r *run) stopObsolete(c *chain) {
 	j := c.job
 	switch {
-	case j == nil || j.stopped || j.recordsCommit:
+	case j == nil || j.stopped:
 	case j.pulling() && !c.wants(j.pull):
-		r.cfg.Logger.Info("pull cancelled: no longer needed", "chain", c.id, "epoch", j.pull.Epoch)
+		if !j.recordsCommit {
+			r.cfg.Logger.Info("pull cancelled: no longer needed", "chain", c.id, "epoch", j.pull.Epoch)
+		}
 		j.stopped = true
 		j.cancel()
 	case j.proof != nil && !slices.Contains(c.plan.Proofs, *j.proof):

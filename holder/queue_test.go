@@ -54,6 +54,7 @@ func TestLoopInterruptsBalance(t *testing.T) {
 func uploadBesideKept() ([]Copy, func(*placement.Tasks)) {
 	copies := []Copy{{Chain: "b", Epoch: 4, SHA256: "v1"}, {Chain: "b", Epoch: 4, SHA256: "v2", Staged: true, Base: 3}}
 	return copies, func(d *placement.Tasks) {
+		d.EmptyReady = true
 		d.List = append(d.List, task("b", placement.Ready, 4, "v2"))
 		d.Keep = []placement.Kept{{Chain: "b", Epoch: 4, SHA256: "v1"}}
 	}
@@ -91,5 +92,31 @@ func TestFailedRecordingDelaysNoPurge(t *testing.T) {
 		h.state.set(func(d *placement.Tasks) { d.Keep = nil })
 		h.advance(time.Second)
 		h.wantCalls("pull b 4, pull b 4: " + ErrNoSpace.Error() + ", drop b 4, dropped b 4")
+	})
+}
+
+// A custom runner cannot record a commit, so it would be asked again and again.
+func TestCustomRunnerRecordsNoCommit(t *testing.T) {
+	copies, commit := uploadBesideKept()
+	inBubble(t, Config{}, copies, func(h *harness) {
+		h.state.set(func(d *placement.Tasks) {
+			commit(d)
+			d.EmptyReady = false
+		})
+		h.advance(time.Minute)
+		h.wantCalls("")
+	})
+}
+
+// If the file has just vanished, the recording becomes a real pull. It must end with its task.
+func TestRecordingCommitEndsWithItsTask(t *testing.T) {
+	copies, commit := uploadBesideKept()
+	inBubble(t, Config{}, copies, func(h *harness) {
+		h.runner.pull = takeAMinute
+		h.state.set(commit)
+		h.advance(time.Second)
+		h.state.set(func(d *placement.Tasks) { d.List = nil })
+		h.advance(time.Second)
+		h.wantCalls("pull b 4, pull b 4: context canceled")
 	})
 }

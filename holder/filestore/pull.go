@@ -19,7 +19,8 @@ import (
 
 // Pull implements holder.Runner. It uses the content that is on disk already, or reads it
 // from the sources, one after the other. Each continues where the last one failed. Content
-// is accepted only if its hash and size are right.
+// is accepted only if its hash and size are right. If the task is ready and its copy is staged,
+// Pull records the copy as committed.
 func (s *Store) Pull(ctx context.Context, a holder.Assignment) error {
 	want := record{Chain: a.Chain, Epoch: a.Epoch, SHA256: a.SHA256()}
 	if _, err := placement.ParseChainID(string(a.Chain)); err != nil {

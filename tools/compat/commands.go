@@ -34,7 +34,7 @@ func writeProbe(dir, scratch string) (place, file string, err error) {
 
 // buildProbed builds the program of the tree in dir with testdata/probe.go added, and returns its
 // path. The tree is not changed.
-func buildProbed(ctx context.Context, dir, scratch string) (string, error) {
+func buildProbed(ctx context.Context, dir, scratch string, flags []string) (string, error) {
 	place, probe, err := writeProbe(dir, scratch)
 	if err != nil {
 		return "", err
@@ -47,8 +47,8 @@ func buildProbed(ctx context.Context, dir, scratch string) (string, error) {
 	if err := os.WriteFile(overlay, text, 0o600); err != nil {
 		return "", err
 	}
-	args := slices.Concat([]string{"build", "-overlay", overlay, "-ldflags=-s", "-o", bin}, buildFlags(), []string{"./cmd/holdfast"})
-	cmd := exec.CommandContext(ctx, "go", args...)
+	args := slices.Concat([]string{"build", "-overlay", overlay, "-ldflags=-s", "-o", bin}, flags)
+	cmd := exec.CommandContext(ctx, "go", append(args, "./cmd/holdfast")...)
 	cmd.Dir, cmd.Env = dir, buildEnv()
 	_, err = output(cmd)
 	return bin, err

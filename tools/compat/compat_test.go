@@ -24,6 +24,8 @@ type release struct {
 	metrics string
 	// vague means that its OpenAPI document gives every success as 200.
 	vague bool
+	// flags are those with which `make builds` compiles it.
+	flags []string
 }
 
 // This tree must offer all that each release did. The other subtests check the check.
@@ -40,15 +42,19 @@ func TestCompatible(t *testing.T) {
 	if len(commits) != len(releases) {
 		t.Fatalf("HOLDFAST_RELEASED has %d commits, want %d: run `make compat`", len(commits), len(releases))
 	}
-	present := mustRead(t, repository)
+	present := mustRead(t, repository, buildFlags())
 	for i, r := range releases {
+		r.flags = buildFlags()
+		if old := os.Getenv("HOLDFAST_OLD_GCFLAGS"); old != "" && i < len(releases)-1 {
+			r.flags = append(r.flags, old)
+		}
 		t.Run(r.name, func(t *testing.T) { keeps(t, present, r, commits[i]) })
 	}
 }
 
 func keeps(t *testing.T, present *surface, r release, commit string) {
 	dir := releasedSource(t, commit)
-	released := mustRead(t, dir)
+	released := mustRead(t, dir, r.flags)
 	if r.vague {
 		maps.DeleteFunc(released.facts, func(name, _ string) bool { return strings.HasPrefix(name, successFact) })
 	}
@@ -69,7 +75,7 @@ func keeps(t *testing.T, present *surface, r release, commit string) {
 			}
 		}
 	})
-	t.Run("breaks are found", func(t *testing.T) { findsBreaks(t, commit, released, r.edits) })
+	t.Run("breaks are found", func(t *testing.T) { findsBreaks(t, commit, released, r) })
 }
 
 // An edit replaces a text in a file of the release.
@@ -173,9 +179,9 @@ func editsOf050() []edit {
 
 // findsBreaks breaks a copy of the release once for each kind of promise. The check must report each
 // break, and none of the new names, which are all "harmless".
-func findsBreaks(t *testing.T, commit string, released *surface, edits []edit) {
+func findsBreaks(t *testing.T, commit string, released *surface, r release) {
 	dir := releasedSource(t, commit)
-	for _, e := range edits {
+	for _, e := range r.edits {
 		name := filepath.Join(dir, e.file)
 		text, err := os.ReadFile(name)
 		if !strings.Contains(string(text), e.old) {
@@ -185,8 +191,8 @@ func findsBreaks(t *testing.T, commit string, released *surface, edits []edit) {
 			t.Fatal(err)
 		}
 	}
-	list := breaks(released, mustRead(t, dir))
-	for _, e := range edits {
+	list := breaks(released, mustRead(t, dir, r.flags))
+	for _, e := range r.edits {
 		if e.report != "" && !slices.ContainsFunc(list, func(line string) bool { return strings.HasPrefix(line, e.report) }) {
 			t.Errorf("not reported: %s", e.report)
 		}
@@ -226,9 +232,9 @@ func releasedSource(t *testing.T, commit string) string {
 	return dir
 }
 
-func mustRead(t *testing.T, dir string) *surface {
+func mustRead(t *testing.T, dir string, flags []string) *surface {
 	t.Helper()
-	s, err := read(t.Context(), dir, t.TempDir())
+	s, err := read(t.Context(), dir, t.TempDir(), flags)
 	if err != nil {
 		t.Fatal(err)
 	}

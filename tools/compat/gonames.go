@@ -23,9 +23,9 @@ func rising() []string {
 }
 
 // load type-checks the packages of the tree in dir.
-func load(ctx context.Context, dir string) ([]*packages.Package, error) {
+func load(ctx context.Context, dir string, flags []string) ([]*packages.Package, error) {
 	all, err := packages.Load(&packages.Config{
-		Context: ctx, Dir: dir, Env: buildEnv(), BuildFlags: buildFlags(),
+		Context: ctx, Dir: dir, Env: buildEnv(), BuildFlags: flags,
 		Mode: packages.NeedName | packages.NeedImports | packages.NeedTypes | packages.NeedSyntax | packages.NeedTypesInfo,
 	}, "./...")
 	for _, p := range all {

@@ -38,14 +38,14 @@ type surface struct {
 	facts    facts
 }
 
-// read builds the tree in dir, and runs a node of it. It writes only to the directory scratch.
-func read(ctx context.Context, dir, scratch string) (*surface, error) {
-	bin, err := buildProbed(ctx, dir, scratch)
+// read builds the tree in dir with flags, and runs a node of it. It writes only to the directory scratch.
+func read(ctx context.Context, dir, scratch string, flags []string) (*surface, error) {
+	bin, err := buildProbed(ctx, dir, scratch, flags)
 	if err != nil {
 		return nil, err
 	}
 	s := &surface{facts: facts{}}
-	if s.packages, err = load(ctx, dir); err != nil {
+	if s.packages, err = load(ctx, dir, flags); err != nil {
 		return nil, err
 	}
 	s.facts.addJSONTypes(s.packages)

@@ -39,14 +39,18 @@ RELEASED := 0a9424fa53d7ceb4f94b795db5253e004010da11 b1c0e2f8992d4d3757c22ab36cb
 	ceac227dfd9bdb94a0da58ac3cb7ba77920726ed 9c3f6a17801dc73a4f595373620abe8cb25380ee \
 	546ef8ecd38e37847aa0616b8d332da72cc6f4ae
 
+# Old programs compile a third faster without inlining. The last release keeps it, because benchmarks compare with it.
+OLD_GCFLAGS := -gcflags=$(MODULE)/...=$(NO_INLINE)
+flags_of     = $(if $(filter $(lastword $(RELEASED)),$(1)),,'$(OLD_GCFLAGS)')
+
 builds: $(RELEASED:%=$(BINARY)-%) ## build the programs of the releases, and of the next feature level
-	$(GO) build -tags $(TAGS),nextlevel -o $(BINARY)-next ./cmd/holdfast
+	$(QUICK) $(GO) build -tags $(TAGS),nextlevel -o $(BINARY)-next ./cmd/holdfast
 
 $(OLD_BINS): $(BINARY)-%:
 	@git cat-file -e '$*^{commit}' || { echo "the upgrade tests need commit $*; in a shallow clone, run git fetch --unshallow"; exit 1; }
 	dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && \
 	git archive -o "$$dir/source.tar" $* && tar -xf "$$dir/source.tar" -C "$$dir" && \
-	$(GO) build -C "$$dir" -tags $(TAGS) -buildvcs=false -o $(CURDIR)/$@ ./cmd/holdfast
+	$(QUICK) $(GO) build -C "$$dir" -tags $(TAGS) $(call flags_of,$*) -buildvcs=false -o $(CURDIR)/$@ ./cmd/holdfast
 
 # CI installs what some targets need, when the first of them lacks a program.
 DEBIAN   := chromium prometheus mmdebstrap systemd-container postgresql redis-server haproxy iproute2 python3-psycopg2 \

@@ -52,7 +52,8 @@ tidy: ## check what no linter can: pure packages, links and names in the docs
 	$(GO) test -tags $(TAGS) -count=1 ./internal/testing/tidy
 
 compat: ## check that all that a release offered is still there
-	HOLDFAST_RELEASED='$(RELEASED)' $(QUICK) $(GO) test -C tools -count=1 -timeout 20m -run '$(RUN)' ./...
+	HOLDFAST_RELEASED='$(RELEASED)' HOLDFAST_OLD_GCFLAGS='$(OLD_GCFLAGS)' \
+	$(QUICK) $(GO) test -C tools -count=1 -timeout 20m -run '$(RUN)' ./...
 
 ## RUN=regexp chooses the tests.
 

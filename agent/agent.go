@@ -114,8 +114,8 @@ func (a *Agent) Owned(chain placement.ChainID) (token placement.Token, ok bool) 
 
 // ReportLoad reports what a chain costs on this node now, so that busy chains are spread
 // (docs/concepts/scoring.md#measured-load): requests per second, CPU, bytes or anything else, but the same for all chains.
-// Call it every few seconds, also when the load is 0. A load that is negative or not a number is
-// ignored.
+// Call it every few seconds on the node that does the chain's work, also when the load is 0. A load that is
+// negative or not a number is ignored.
 func (a *Agent) ReportLoad(chain placement.ChainID, load float64) {
 	if n := a.node.Load(); n != nil {
 		_ = n.ReportLoad(chain, load) // invalid loads are ignored

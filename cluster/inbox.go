@@ -24,10 +24,6 @@ func newLoadReporter(cfg Config, in leaderInbox) *telemetry.Loads {
 		Monotonic: cfg.Elapsed, Logger: in.log, Send: in.sendLoads,
 		Term:      func() uint64 { return in.consensus.Status().Term },
 		Committed: func(chain placement.ChainID) (placement.Load, bool) { return in.consensus.View().Measured(chain) },
-		Owns: func(chain placement.ChainID) bool {
-			owner := in.consensus.View().Owner(chain)
-			return !owner.Vacant() && owner.Node == in.id
-		},
 	})
 }
 

@@ -123,3 +123,35 @@ func TestLoadOfReturningChain(t *testing.T) {
 		}
 	})
 }
+
+// The last report of an owner arrives after the chain has returned to an earlier one. The old report of that node
+// counts again only when it has had time to send a new one.
+func TestLeaderAwaitsLoadOfNewOwner(t *testing.T) {
+	withOwners(t, []float64{1, 1, 1}, 1, func(w *owners) {
+		id := chain(0)
+		report := func(node placement.NodeID, load float64, seconds int) {
+			t.Helper()
+			for range seconds {
+				if err := w.members[string(node)].node.ReportLoad(id, load); err != nil {
+					t.Fatal(err)
+				}
+				advance(time.Second)
+			}
+		}
+		first := w.lead().node.View().Owner(id).Node
+		second := map[placement.NodeID]placement.NodeID{"n1": "n2", "n2": "n3", "n3": "n1"}[first]
+		report(first, 10, 20)
+		w.do(&fsm.HandOver{Chain: id, To: second, Cause: placement.YieldOperator})
+		report(second, 300, 40)
+		w.do(&fsm.HandOver{Chain: id, To: first, Cause: placement.YieldOperator})
+		report(second, 3000, 2)
+		advance(10 * time.Second)
+		if load := w.loads()[id]; load < 50_000 {
+			t.Errorf("the load fell back to %d at once", load)
+		}
+		advance(20 * time.Second)
+		if load := w.loads()[id]; load != 10_000 {
+			t.Errorf("the load is %d, but its owner has last reported 10000", load)
+		}
+	})
+}

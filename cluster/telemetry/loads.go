@@ -26,7 +26,7 @@ const (
 	loadsPerMessageMax = 4096            // chains per message
 )
 
-// LoadsConfig is what [Loads] needs. All fields but Owns are required.
+// LoadsConfig is what [Loads] needs. All fields are required.
 type LoadsConfig struct {
 	// Send sends loads, in thousandths, to the leader and returns its term.
 	Send func(ctx context.Context, loads map[placement.ChainID]int64) (term uint64, err error)
@@ -37,9 +37,6 @@ type LoadsConfig struct {
 	Committed func(placement.ChainID) (placement.Load, bool)
 	Monotonic func() time.Duration
 	Logger    hclog.Logger
-	// Owns reports whether this node owns a chain. The average is forgotten when the ownership ends, because it
-	// would be outdated if the chain came back.
-	Owns func(placement.ChainID) bool
 }
 
 // Loads smooths the loads that this node's services report for their chains, and sends to the
@@ -49,17 +46,12 @@ type Loads struct {
 	wake chan struct{} // size 1: wakes Run when a chain is first reported
 
 	mu     sync.Mutex
-	chains map[placement.ChainID]*chainLoad
-}
-
-type chainLoad struct {
-	*smooth.Load
-	wasOwned bool // by this node, at the last check
+	chains map[placement.ChainID]*smooth.Load
 }
 
 // NewLoads returns an empty Loads. It starts nothing.
 func NewLoads(cfg LoadsConfig) *Loads {
-	return &Loads{cfg: cfg, wake: make(chan struct{}, 1), chains: map[placement.ChainID]*chainLoad{}}
+	return &Loads{cfg: cfg, wake: make(chan struct{}, 1), chains: map[placement.ChainID]*smooth.Load{}}
 }
 
 // Report adds a measurement of what a chain costs on this node. It returns an error if load is
@@ -77,9 +69,14 @@ func (l *Loads) Report(chain placement.ChainID, load float64) error {
 		if known, ok := l.cfg.Committed(chain); ok {
 			first = float64(known.Value) / 1000
 		}
-		c = &chainLoad{Load: smooth.NewLoad(first, now)}
+		c = smooth.NewLoad(first, now)
 		l.chains[chain] = c
 		chans.Signal(l.wake)
+	}
+	if c.Age(now) >= LoadHalfLife {
+		if known, ok := l.cfg.Committed(chain); ok && known.Owner != "" {
+			c.Resume(float64(known.Value)/1000, load)
+		}
 	}
 	c.Add(load, now)
 	return nil
@@ -139,18 +136,12 @@ func (l *Loads) send(ctx context.Context, known uint64) (term uint64) {
 }
 
 // unsentLoads returns the loads that the leader does not know, at most a full message. It forgets
-// chains that are no longer reported, or no longer owned.
+// chains that are no longer reported.
 func (l *Loads) unsentLoads() map[placement.ChainID]int64 {
 	now := l.cfg.Monotonic()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for id, c := range l.chains {
-		isOwned := l.cfg.Owns != nil && l.cfg.Owns(id)
-		if c.Age(now) > loadMaxAge || (c.wasOwned && !isOwned) {
-			delete(l.chains, id)
-		}
-		c.wasOwned = isOwned
-	}
+	maps.DeleteFunc(l.chains, func(_ placement.ChainID, c *smooth.Load) bool { return c.Age(now) > loadMaxAge })
 	part := map[placement.ChainID]int64{}
 	for _, id := range slices.Sorted(maps.Keys(l.chains)) {
 		if load, due := l.chains[id].Due(now); due {

@@ -100,25 +100,39 @@ func TestLoadsAreSent(t *testing.T) {
 	})
 }
 
-// An average ends with the ownership. A long pause between readings, or never having been the owner, does not end it.
-func TestLoadEndsWithOwnership(t *testing.T) {
-	var now time.Duration
-	owned := map[placement.ChainID]bool{"stays": true, "leaves": true, "unowned": false}
-	l := NewLoads(LoadsConfig{
-		Committed: func(placement.ChainID) (placement.Load, bool) { return placement.Load{}, false },
-		Monotonic: func() time.Duration { return now },
-		Owns:      func(id placement.ChainID) bool { return owned[id] },
-	})
-	for id := range owned {
-		if err := l.Report(id, 1); err != nil {
+// A node has measured the load 100, and has a new reading after a pause.
+func TestLoadAfterPause(t *testing.T) {
+	for _, c := range []struct {
+		name      string
+		pause     time.Duration
+		committed placement.Load
+		reading   float64
+		want      int64 // 0 = nothing is sent
+	}{
+		{"it rose under another owner", time.Minute, placement.Load{Value: 300_000, Owner: "n1"}, 400, 350_000},
+		{"it fell under another owner", time.Minute, placement.Load{Value: 10_000, Owner: "n1"}, 10, 10_000},
+		{"it has fallen back", time.Minute, placement.Load{Value: 300_000, Owner: "n1"}, 100, 100_000},
+		{"the owner reports rarely", time.Minute, placement.Load{Value: 120_000, Owner: "n1"}, 200, 150_000},
+		{"the chain has no owner", time.Minute, placement.Load{Value: 300_000}, 300, 200_000},
+		{"there is no pause", 0, placement.Load{Value: 300_000, Owner: "n1"}, 300, 0},
+	} {
+		var now time.Duration
+		committed := placement.Load{Value: 100_000}
+		l := NewLoads(LoadsConfig{
+			Committed: func(placement.ChainID) (placement.Load, bool) { return committed, true },
+			Monotonic: func() time.Duration { return now },
+		})
+		if err := l.Report("a", 100); err != nil {
 			t.Fatal(err)
 		}
-	}
-	l.unsentLoads()
-	owned["leaves"] = false
-	now += 2 * time.Minute
-	want := map[placement.ChainID]int64{"stays": 1000, "unowned": 1000}
-	if got := l.unsentLoads(); !maps.Equal(got, want) {
-		t.Errorf("the loads are %v, want %v", got, want)
+		l.markSent(l.unsentLoads())
+		now += c.pause
+		committed = c.committed
+		if err := l.Report("a", c.reading); err != nil {
+			t.Fatal(err)
+		}
+		if got := l.unsentLoads()["a"]; got != c.want {
+			t.Errorf("%s: the node sends %d, want %d", c.name, got, c.want)
+		}
 	}
 }

@@ -7,8 +7,12 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/feature"
+	"github.com/holdfast-cluster/holdfast/internal/smooth"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
+
+// firstLoadWait is how long a new owner gets to send a load. After that, silence means that its last one still holds.
+const firstLoadWait = 3 * smooth.LoadSendEvery
 
 // Loads collects the loads of chains that nodes have sent in this term (docs/concepts/scoring.md#measured-load). A
 // load affects placement only once the leader has committed it. Loads is safe for concurrent use.
@@ -19,7 +23,12 @@ type Loads struct {
 }
 
 // nodeLoads is the load of one chain, as each node last reported it.
-type nodeLoads map[placement.NodeID]int64
+type nodeLoads map[placement.NodeID]loadReport
+
+type loadReport struct {
+	load int64
+	at   placement.Time // of the last log entry before the report arrived
+}
 
 func newLoads() *Loads {
 	return &Loads{chains: map[placement.ChainID]nodeLoads{}, fresh: map[placement.ChainID]bool{}}
@@ -35,42 +44,55 @@ func (l *Loads) Record(view *fsm.View, node placement.NodeID, id placement.Chain
 	if l.chains[id] == nil {
 		l.chains[id] = nodeLoads{}
 	}
-	l.chains[id][node] = load
+	l.chains[id][node] = loadReport{load: load, at: view.Now}
 	l.fresh[id] = true
 }
 
-// takeFresh returns the loads of the chains that were reported or requeued since the last call.
-func (l *Loads) takeFresh(view *fsm.View) map[placement.ChainID]int64 {
+// takeFresh returns the loads of the chains that were reported or requeued since the last call. A chain that
+// awaits the report of its new owner is left for a later call.
+func (l *Loads) takeFresh(view *fsm.View, now placement.Time) map[placement.ChainID]int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	measured := map[placement.ChainID]int64{}
 	for _, id := range slices.Sorted(maps.Keys(l.fresh)) {
+		if l.chains[id].awaits(view.Owner(id), now) {
+			continue
+		}
+		delete(l.fresh, id)
 		if c := view.Chain(id); c != nil {
 			if load, ok := loadOf(c, view.Owner(id), l.chains[id]); ok {
 				measured[id] = load
 			}
 		}
 	}
-	clear(l.fresh)
 	if len(l.chains) > 1000 && (view.Loads.Chains == nil || len(l.chains) > 2*view.Loads.Chains.Len()) {
 		maps.DeleteFunc(l.chains, func(id placement.ChainID, _ nodeLoads) bool { return view.Chain(id) == nil })
 	}
 	return measured
 }
 
+// awaits reports whether a new owner has yet to replace a report that it sent long before it got the chain.
+func (n nodeLoads) awaits(o *placement.Owner, now placement.Time) bool {
+	if o.Vacant() || now.Sub(o.Since) >= firstLoadWait {
+		return false
+	}
+	report, found := n[o.Node]
+	return found && o.Since.Sub(report.at) >= smooth.LoadHalfLife
+}
+
 // loadOf returns the load of a chain: the owner's report or, if the chain needs no owner, the mean of the holders'
 // reports. It deletes the reports of nodes that no longer hold the chain.
 func loadOf(c *placement.Chain, o *placement.Owner, from nodeLoads) (load int64, ok bool) {
-	maps.DeleteFunc(from, func(node placement.NodeID, _ int64) bool { return c.Holder(node) == nil })
+	maps.DeleteFunc(from, func(node placement.NodeID, _ loadReport) bool { return c.Holder(node) == nil })
 	if len(from) == 0 || (c.Spec.Owned && o.Vacant()) {
 		return 0, false
 	}
 	if c.Spec.Owned {
-		load, ok = from[o.Node]
-		return load, ok
+		report, found := from[o.Node]
+		return report.load, found
 	}
 	for i := range c.Holders {
-		load += from[c.Holders[i].Node] / int64(len(from))
+		load += from[c.Holders[i].Node].load / int64(len(from))
 	}
 	return load, true
 }
@@ -89,7 +111,7 @@ func (l *Leader) commitLoads(view *fsm.View, now placement.Time) *Proposal {
 	if view.FeatureLevel < feature.Loads || !l.loadLog.Ready(now) {
 		return nil
 	}
-	body, chains := l.loadLog.Next(&view.View, now, l.Loads.takeFresh(view))
+	body, chains := l.loadLog.Next(&view.View, now, l.Loads.takeFresh(view, now))
 	if body == nil {
 		return nil
 	}

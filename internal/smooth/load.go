@@ -34,6 +34,21 @@ func (l *Load) Add(reading float64, now time.Duration) {
 	l.at = now
 }
 
+// Resume prepares for the first reading after a pause. A committed load that is far from the average probably comes
+// from another owner. In that case the average is sent again, because the leader waits for it. If the reading is near
+// that committed load, the average also goes on from there.
+func (l *Load) Resume(committed, reading float64) {
+	if !isFar(committed, l.value) {
+		return
+	}
+	if !isFar(committed, reading) {
+		l.value = committed
+	}
+	l.Resend()
+}
+
+func isFar(a, b float64) bool { return max(a, b) > 2*min(a, b) }
+
 // Age returns the time since the last reading.
 func (l *Load) Age(now time.Duration) time.Duration { return now - l.at }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
+	"github.com/holdfast-cluster/holdfast/e2e/internal/procs"
 )
 
 // TestProgramsStartWithoutReader: the reader of the output has ended. Both run and a node still start a program
@@ -35,6 +36,7 @@ func TestProgramsStartWithoutReader(t *testing.T) {
 			t.Fatal(err)
 		}
 		reader.Close()
+		cmd.Env = append(cmd.Environ(), procs.IdleMachine(t))
 		cmd.Stdout = writer
 		cmd.Stderr = writer
 		err = cmd.Start()

@@ -251,9 +251,7 @@ func (m *machines) command(i int) *exec.Cmd {
 	args = append(args, m.own[i]...)
 	args = append(args, m.tls.flags(i)...)
 	bin := cmp.Or(m.bins[i], m.bin)
-	cmd := procs.Command(m.network.namespace(i), slices.Concat([]string{bin}, args, m.extra)...)
-	cmd.Env = append(os.Environ(), procs.IdleMachine(m.t, m.dir))
-	return cmd
+	return procs.Command(m.network.namespace(i), slices.Concat([]string{bin}, args, m.extra)...)
 }
 
 // kill sends SIGKILL and waits until the process has ended.

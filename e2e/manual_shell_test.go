@@ -79,7 +79,7 @@ func newPageShell(t *testing.T, page string, steps []pageStep) *pageShell {
 	sh.bash.Env = []string{
 		"PATH=" + sh.path("bin") + ":" + os.Getenv("PATH"), "HOME=" + sh.path("home"), "TMPDIR=" + sh.path("tmp"),
 		"CURL_HOME=" + sh.top, "LANG=C.UTF-8", "USER=ann", "PYTHONUNBUFFERED=1",
-		procs.IdleMachine(t, sh.top),
+		procs.IdleMachine(t),
 		"HOLDFAST_ADDR=" + sh.ports.toTest("127.0.0.1:7401,127.0.0.1:7403,127.0.0.1:7405"),
 	}
 	sh.bash.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}

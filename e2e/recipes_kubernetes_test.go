@@ -204,7 +204,6 @@ func (o operator) server(i int) *pod {
 func (o operator) startServers(services map[int]string) {
 	for _, i := range o.all() {
 		cmd := o.server(i).command(o.bin, "agent", "--data-dir", o.data(i), "--service", services[i])
-		cmd.Env = append(cmd.Env, procs.IdleMachine(o.t, o.dir))
 		o.startAs(i, procs.Spec{Cmd: cmd})
 	}
 	o.awaitReady()

@@ -128,7 +128,7 @@ func (s *tenantsService) launch(i int) {
 		"-serve", s.address(i), "-expect", strconv.Itoa(expect), "-join", strings.Join(join, ","), "-insecure",
 	}
 	cmd := procs.Command(s.network.namespace(i), args...)
-	cmd.Env = append(os.Environ(), procs.IdleMachine(s.t, s.dir), "TENANTS_RECORDS="+s.records())
+	cmd.Env = append(os.Environ(), "TENANTS_RECORDS="+s.records())
 	s.startAs(i, procs.Spec{Cmd: cmd})
 }
 

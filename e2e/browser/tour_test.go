@@ -30,7 +30,6 @@ func TestTourPicture(t *testing.T) {
 	// With the short heartbeat of dev, a busy machine could elect the first leader a second time.
 	args := []string{"dev", "--base-port", strconv.Itoa(port), "--data-dir", t.TempDir(), "--", "--profile", "lan"}
 	cmd := exec.Command(program(t), args...) //nolint:noctx // it ends with the signal below
-	cmd.Env = append(os.Environ(), procs.IdleMachine(t, term.dir))
 	dev := procs.Start(t, procs.Spec{Cmd: cmd, EndSignal: syscall.SIGINT})
 	await(t, "dev prints the tour", func() bool { return strings.Contains(dev.Output(), "Ctrl-C stops everything") })
 
@@ -92,7 +91,6 @@ type terminal struct {
 func (term terminal) shell(line string) *exec.Cmd {
 	cmd := exec.Command("sh", "-c", term.exports+line) //nolint:noctx // it is short, or procs ends it
 	cmd.Dir = term.dir
-	cmd.Env = append(os.Environ(), procs.IdleMachine(term.t, term.dir))
 	return cmd
 }
 

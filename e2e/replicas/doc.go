@@ -5,7 +5,7 @@
 //
 // It needs Linux and root. A run has namespaces of its own for the network, processes and mounts, so it
 // reaches nothing outside, several can run at once, and no process outlives it. Writes that were not
-// synced survive a power-off, except with -lossy.
+// synced survive a power-off, except with -lossy. The nodes always see a low load average.
 //
 // It has a module of its own, so that Holdfast does not depend on the clients of the stores.
 package main

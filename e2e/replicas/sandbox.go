@@ -8,6 +8,8 @@ import (
 	"os/exec"
 	"runtime"
 	"syscall"
+
+	"github.com/holdfast-cluster/holdfast/e2e/internal/procs"
 )
 
 // sandbox runs this program with new namespaces. When it ends, or this process does, the kernel ends all
@@ -51,6 +53,7 @@ func furnish(ctx context.Context, dir string) error {
 		mount("tmpfs", "/run/netns", "tmpfs", 0),
 		mount("tmpfs", "/dev/shm", "tmpfs", 0), // a killed PostgreSQL leaves files there
 		mount(fmt.Sprint("/proc/self/fd/", held.Fd()), dir, "", syscall.MS_BIND),
+		hideLoad(),
 		os.Chmod(dir, 0o755),
 		os.Setenv("TMPDIR", "/dev/shm"),
 		os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0),
@@ -59,6 +62,18 @@ func furnish(ctx context.Context, dir string) error {
 	}
 	// No packet says that a machine is off.
 	return ip(ctx, "", "link set dev lo up", "route add blackhole "+subnet)
+}
+
+// hideLoad lets all programs in the sandbox see [procs.IdleLoad], whatever their user and environment.
+func hideLoad() error {
+	const file = "/dev/shm/loadavg"
+	if err := os.WriteFile(file, []byte(procs.IdleLoad), 0o644); err != nil {
+		return err
+	}
+	if err := syscall.Mount(file, "/proc/loadavg", "", syscall.MS_BIND, ""); err != nil {
+		return fmt.Errorf("mounting /proc/loadavg: %w", err)
+	}
+	return nil
 }
 
 func mount(source, target, kind string, flags uintptr) error {

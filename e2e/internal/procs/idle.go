@@ -1,27 +1,31 @@
 package procs
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
 )
 
-// IdleMachine returns a variable of the environment with which nodes always see an idle machine. All nodes share
-// one machine with the tests, and a high load would lower the score of every node. The files that stand in for
-// /proc are kept in dir.
-func IdleMachine(t *testing.T, dir string) string {
+// IdleLoad is the text of /proc/loadavg that the nodes of a test see. They share one machine, whose real load
+// jumps when tests start. A node that began just before such a jump would seem far healthier than the others, and
+// chains would move to it. In a control group with a CPU limit, nodes measure that group instead.
+const IdleLoad = "0.10 0.10 0.10 1/100 1000\n"
+
+// IdleMachine returns a variable of the environment with which nodes see [IdleLoad]. [Group.Start] sets it for
+// every process.
+func IdleMachine(t testing.TB) string {
 	t.Helper()
-	proc := filepath.Join(dir, "proc")
-	if err := os.MkdirAll(proc, 0o700); err != nil {
+	proc, err := os.MkdirTemp("", "proc-") //nolint:usetesting // another user could not enter t.TempDir
+	if err != nil {
 		t.Fatal(err)
 	}
-	load := filepath.Join(proc, "loadavg")
-	if _, err := os.Stat(load); err != nil { // written once, so that other nodes never read an empty file
-		if err := os.WriteFile(load, []byte("0.10 0.10 0.10 1/100 1000\n"), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if err := os.Symlink("/proc/meminfo", filepath.Join(proc, "meminfo")); err != nil && !os.IsExist(err) {
+	t.Cleanup(func() { _ = os.RemoveAll(proc) })
+	if err := errors.Join(
+		os.Chmod(proc, 0o755),
+		os.WriteFile(filepath.Join(proc, "loadavg"), []byte(IdleLoad), 0o644),
+		os.Symlink("/proc/meminfo", filepath.Join(proc, "meminfo")),
+	); err != nil {
 		t.Fatal(err)
 	}
 	return "HOST_PROC=" + proc

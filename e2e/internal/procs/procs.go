@@ -41,8 +41,9 @@ func Command(netns string, args ...string) *exec.Cmd {
 
 // Group is a set of processes that end together, however late they were started.
 type Group struct {
-	t   testing.TB
-	dir string // for temporary logs
+	t    testing.TB
+	dir  string // for temporary logs
+	idle string // see [IdleMachine]
 
 	mu  sync.Mutex
 	all []*Process
@@ -50,7 +51,7 @@ type Group struct {
 
 // NewGroup returns a group that ends after all cleanups that the test registers later.
 func NewGroup(t testing.TB) *Group {
-	g := &Group{t: t, dir: t.TempDir()}
+	g := &Group{t: t, dir: t.TempDir(), idle: IdleMachine(t)}
 	t.Cleanup(g.end)
 	return g
 }
@@ -81,6 +82,7 @@ func (g *Group) Start(spec Spec) *Process {
 	if cmd.Stderr == nil {
 		cmd.Stderr = log
 	}
+	cmd.Env = append(cmd.Environ(), g.idle)
 	cmd.SysProcAttr = cmp.Or(cmd.SysProcAttr, new(syscall.SysProcAttr))
 	dieWithParent(cmd.SysProcAttr)
 	if spec.Launch == nil {

@@ -37,3 +37,17 @@ func TestVerdicts(t *testing.T) {
 		}
 	}
 }
+
+// A process keeps its environment, whether inherited or given, and sees an idle machine.
+func TestProcessesSeeIdleMachine(t *testing.T) {
+	t.Setenv("WORD", "inherited")
+	for word, env := range map[string][]string{"inherited": nil, "given": {"WORD=given"}} {
+		cmd := Command("", "sh", "-c", `read load <"$HOST_PROC/loadavg"; echo "$WORD $load"`)
+		cmd.Env = env
+		p := Start(t, Spec{Cmd: cmd})
+		p.Succeeds()
+		if want := word + " " + IdleLoad; p.Output() != want {
+			t.Errorf("the process printed %q, want %q", p.Output(), want)
+		}
+	}
+}

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
@@ -29,5 +30,17 @@ func TestCheckLogs(t *testing.T) {
 		if err := checkLogs(dir); (err != nil) != c.fails {
 			t.Errorf("%s with %q: got %v", c.name, c.text, err)
 		}
+	}
+}
+
+func TestSavedCause(t *testing.T) {
+	dir := t.TempDir()
+	saveCause(dir, nil)
+	if err := savedCause(dir); err != nil {
+		t.Errorf("a job that succeeded has the cause %v", err)
+	}
+	saveCause(dir, errors.New("t1 has no primary:\nmany details"))
+	if err := savedCause(dir); err == nil || err.Error() != "t1 has no primary" {
+		t.Errorf("the cause is %v, want the first line", err)
 	}
 }

@@ -75,7 +75,9 @@ func main() {
 
 	var err error
 	if log.SetFlags(0); *inside {
-		err = work(context.Background(), o, job{flag.Arg(0), flag.Arg(1)}, flag.Arg(2))
+		dir := flag.Arg(2)
+		err = work(context.Background(), o, job{flag.Arg(0), flag.Arg(1)}, dir)
+		saveCause(dir, err)
 	} else {
 		err = conduct(o)
 	}
@@ -165,7 +167,8 @@ func delegate(ctx context.Context, o options, j job) (*result, error) {
 		return nil, err
 	}
 	args := slices.Concat(os.Args[1:], []string{fmt.Sprint("-seed=", o.seed), "-inside", j.store, j.system, dir})
-	failure := errors.Join(sandbox(ctx, args), checkLogs(dir))
+	failure := sandbox(ctx, args)
+	failure = errors.Join(cmp.Or(savedCause(dir), failure), checkLogs(dir))
 	var r *result
 	if text, missing := os.ReadFile(filepath.Join(dir, resultFile)); missing == nil {
 		failure = errors.Join(failure, json.Unmarshal(text, &r))

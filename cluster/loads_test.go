@@ -155,3 +155,39 @@ func TestLeaderAwaitsLoadOfNewOwner(t *testing.T) {
 		}
 	})
 }
+
+// Standbys report 0, and the chain goes idle just before it returns to a standby. That node has nothing new to
+// send, so the leader must not wait for it.
+func TestLoadOfIdleChainIsNotAwaited(t *testing.T) {
+	withOwners(t, []float64{1, 1, 1}, 1, func(w *owners) {
+		id := chain(0)
+		owner := func() placement.NodeID { return w.lead().node.View().Owner(id).Node }
+		report := func(load float64, seconds int) {
+			t.Helper()
+			for range seconds {
+				loads := map[placement.NodeID]float64{owner(): load}
+				for name, m := range w.members {
+					if err := m.node.ReportLoad(id, loads[placement.NodeID(name)]); err != nil {
+						t.Fatal(err)
+					}
+				}
+				advance(time.Second)
+			}
+		}
+		first := owner()
+		second := map[placement.NodeID]placement.NodeID{"n1": "n2", "n2": "n3", "n3": "n1"}[first]
+		report(0, 20)
+		w.do(&fsm.HandOver{Chain: id, To: second, Cause: placement.YieldOperator})
+		report(0, 5)
+		report(300, 60)
+		report(0, 15)
+		if w.loads()[id] == 0 {
+			t.Fatal("the load is 0 before the chain returns")
+		}
+		w.do(&fsm.HandOver{Chain: id, To: first, Cause: placement.YieldOperator})
+		report(0, 13) // a falling load is sent every 10 s, and the leader would wait for 15 s
+		if load := w.loads()[id]; load != 0 {
+			t.Errorf("the idle chain still has the load %d", load)
+		}
+	})
+}

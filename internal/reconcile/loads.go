@@ -27,8 +27,10 @@ type nodeLoads map[placement.NodeID]loadReport
 
 type loadReport struct {
 	load int64
-	at   placement.Time // of the last log entry before the report arrived
+	at   placement.Time // of the last log entry before the report arrived; see record for an exception
 }
+
+func (r loadReport) distanceTo(load int64) int64 { return max(load-r.load, r.load-load) }
 
 func newLoads() *Loads {
 	return &Loads{chains: map[placement.ChainID]nodeLoads{}, fresh: map[placement.ChainID]bool{}}
@@ -44,8 +46,22 @@ func (l *Loads) Record(view *fsm.View, node placement.NodeID, id placement.Chain
 	if l.chains[id] == nil {
 		l.chains[id] = nodeLoads{}
 	}
-	l.chains[id][node] = loadReport{load: load, at: view.Now}
+	l.chains[id].record(node, load, view.Now)
 	l.fresh[id] = true
+}
+
+// record stores a node's report. If the load moves towards another node's report, that report may still be right,
+// and its node would send no new one. So it counts as recent. If it is wrong after all, and its node gets the chain,
+// the wrong load can be committed until that node reports.
+func (n nodeLoads) record(node placement.NodeID, load int64, now placement.Time) {
+	if last, found := n[node]; found {
+		for _, other := range slices.Sorted(maps.Keys(n)) {
+			if report := n[other]; report.distanceTo(load) < report.distanceTo(last.load) {
+				n[other] = loadReport{load: report.load, at: now}
+			}
+		}
+	}
+	n[node] = loadReport{load: load, at: now}
 }
 
 // takeFresh returns the loads of the chains that were reported or requeued since the last call. A chain that
@@ -71,7 +87,7 @@ func (l *Loads) takeFresh(view *fsm.View, now placement.Time) map[placement.Chai
 	return measured
 }
 
-// awaits reports whether a new owner has yet to replace a report that it sent long before it got the chain.
+// awaits reports whether a new owner has yet to replace a report that was already old when it got the chain.
 func (n nodeLoads) awaits(o *placement.Owner, now placement.Time) bool {
 	if o.Vacant() || now.Sub(o.Since) >= firstLoadWait {
 		return false

@@ -91,10 +91,15 @@ func (p pipes) Accept() (net.Conn, error) {
 func (p pipes) Close() error   { return nil }
 func (p pipes) Addr() net.Addr { return &net.TCPAddr{} }
 
-// link serves a store inside a bubble and returns a client for it.
+// link serves a store inside a bubble and returns a client for it. Answers take a moment. Otherwise bytes could
+// arrive in the turn of the loop that starts the pull, which would then report progress in some runs.
 func link(t *testing.T, s *Store) Client {
 	t.Helper()
-	return linkHandler(t, s.Handler())
+	handler := s.Handler()
+	return linkHandler(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		time.Sleep(time.Millisecond)
+		handler.ServeHTTP(w, r)
+	}))
 }
 
 func linkHandler(t *testing.T, handler http.Handler) Client {

@@ -28,9 +28,9 @@
 //   - The leader's probe passes through the loop (docs/internals/rules.md#s18).
 //
 // A copy that this cluster did not make is dropped only if a discard names it. If only one
-// other copy is left, a copy is dropped only if the other one exists: a Runner that is a
-// [Prover] compares the bytes. A copy that has to stay is reported as kept. Implement Prover
-// if your Runner can read its copies on two nodes.
+// other copy is left, a copy with a content hash is dropped only if the other one exists: a
+// Runner that is a [Prover] compares the bytes. A copy that has to stay is reported as kept.
+// Implement Prover if your Runner can read its copies on two nodes.
 //
 // # What it does not do
 //

@@ -23,7 +23,8 @@
 //   - member-stays: no member that leads or follows is ordered to be dropped, or dropped under the present token.
 //   - erased: confirmed data that the chain does not go on with is erased only by a purge, at the end of its
 //     grace, by giving way, or by an overwrite that the preview of a grant has named. The exceptions
-//     are a failover with 0 acks, and an external runner's copy of a deleted or reverted chain.
+//     are a failover with 0 acks, an external runner's copy of a deleted or reverted chain, and a dropping
+//     copy without a hash whose successor a fault has destroyed.
 //   - forward: a recovery replaces no content by one that only a cluster of another origin has had.
 //   - same-state: a server that loads a snapshot knows the same chains, versions and orders.
 //

@@ -28,6 +28,7 @@ const (
 	previewed  excuse = "previewed"  // R6, R10: the preview of a grant has called it overwritten
 	noAcks     excuse = "0 acks"     // R7
 	discarded  excuse = "discarded"  // S29: an external runner keeps no versions
+	replaced   excuse = "replaced"   // S2: its drop was ordered before a fault destroyed the ready copy without a hash
 )
 
 // file is a content, or the data of an external runner.
@@ -333,6 +334,24 @@ func (w *World) forfeitExternal(v *fsm.View, c *placement.Chain) {
 	for _, n := range w.machines {
 		if n.runs == external && n.hasFile(c.ID, c.SHA256()) {
 			w.forfeitFile(c.ID, c.SHA256(), discarded)
+		}
+	}
+}
+
+// noteDestroyed is called before a fault destroys a file of n. Without a hash, a node cannot check its successor, so
+// the drops that were ordered before the fault go on (docs/internals/rules.md#s2).
+func (w *World) noteDestroyed(n *node, lost holder.Copy, c *placement.Chain) {
+	if c == nil || lost.SHA256 != "" {
+		return
+	}
+	if h := c.Holder(n.id); h == nil || h.Phase != placement.Ready || h.Epoch != lost.Epoch {
+		return
+	}
+	for _, h := range c.Holders {
+		for _, old := range w.node(h.Node).files {
+			if h.Phase == placement.Dropping && old.Epoch == h.Epoch && fileOf(old) == fileOf(lost) {
+				w.ordered[onNode{h.Node, old}] = replaced
+			}
 		}
 	}
 }

@@ -136,6 +136,9 @@ func nameOf(c holder.Copy) origin.Name {
 // loseDisk replaces the disk of a node with an empty one.
 func (n *node) loseDisk() {
 	n.stop()
+	for _, c := range n.files {
+		n.w.noteDestroyed(n, c, n.w.Machine.View().Chain(c.Chain))
+	}
 	n.servers = nil
 	n.files = nil
 	n.origins = origin.Record{}
@@ -147,6 +150,7 @@ func (n *node) loseDisk() {
 func (n *node) damageFile() {
 	if len(n.files) > 0 {
 		c := pick(n.w, n.files...)
+		n.w.noteDestroyed(n, c, n.w.Machine.View().Chain(c.Chain))
 		n.files = slices.DeleteFunc(n.files, func(x holder.Copy) bool { return x.Chain == c.Chain && x.SHA256 == c.SHA256 })
 	}
 }

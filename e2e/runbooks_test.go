@@ -435,6 +435,7 @@ func (d *drill) vacantPool() {
 	d.do("chain list --pool jobs --vacant")
 	d.startWorker(command)
 	d.takesWrites()
+	d.startWorker(command) // or status would go on warning of the second missing worker
 	d.advice[command] = adviceAccepted
 }
 

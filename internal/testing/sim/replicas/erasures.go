@@ -3,6 +3,7 @@ package replicas
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -363,6 +364,9 @@ func (w *World) noteExternal(n *node) {
 		if data := n.fileAt(c.ID, h.Epoch, ""); data.sha != "" && v.Live(c, h) {
 			w.files[data] = ""
 			w.served[c.ID] = data
+			maps.DeleteFunc(w.ordered, func(old onNode, why excuse) bool { // a restore has taken the drop back
+				return why == replaced && old.node == n.id && old.Chain == c.ID && old.Epoch == h.Epoch
+			})
 		}
 		return true
 	})

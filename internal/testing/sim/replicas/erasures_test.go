@@ -2,19 +2,90 @@ package replicas
 
 import (
 	"testing"
+	"time"
 
+	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/holder"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
-// S2: a move of a runner's only copy completes. The new copy is damaged just before the old one is deleted.
-func TestSuccessorIsDamagedAfterMove(t *testing.T) {
-	w := New(Options{Seed: 2460649250389779035})
-	if err := w.Run(); err != nil {
-		t.Fatal(err)
+// stepUntil lets time pass until something has happened.
+func (w *World) stepUntil(t *testing.T, what string, happened func() bool) {
+	t.Helper()
+	for end := w.now + time.Minute; !happened(); {
+		w.step()
+		if w.failed != nil {
+			t.Fatal(w.failed)
+		}
+		if w.now > end {
+			t.Fatalf("waited a minute until %s\n%s", what, w.dump("a"))
+		}
 	}
-	if n := w.Counts["file erased: "+string(replaced)]; n != 1 {
-		t.Errorf("%d replaced copies were erased, want 1", n)
+}
+
+// holderIn returns a node whose copy of the chain a is in a phase, or nil.
+func (w *World) holderIn(phase placement.Phase) *node {
+	for _, h := range w.Machine.View().Chain("a").Holders {
+		if h.Phase == phase {
+			return w.node(h.Node)
+		}
+	}
+	return nil
+}
+
+// justMoved returns a world in which a drain has moved the only copy of the chain a between two external runners.
+// The source has yet to delete its copy. The saved snapshot is from before the drain.
+func justMoved(t *testing.T) (w *World, source, target *node) {
+	t.Helper()
+	w = New(Options{Seed: 1})
+	for _, n := range w.machines[len(w.nodes):] {
+		n.runs = external
+	}
+	w.healed = true
+	w.begin()
+	w.command(fsm.NewPutChain("a", placement.Spec{Desired: 1, Require: []string{"runs=external"}}))
+	w.stepUntil(t, "a copy is ready", func() bool { return w.holderIn(placement.Ready) != nil })
+	source = w.holderIn(placement.Ready)
+	w.save()
+	w.command(&fsm.SetEligibility{Node: source.id, Eligibility: placement.Draining})
+	w.stepUntil(t, "the move begins", func() bool { return w.holderIn(placement.Pulling) != nil })
+	source.until[stale] = time.Hour // or it would delete the copy in the step that orders the drop
+	w.stepUntil(t, "the drop is ordered", func() bool { return w.holderIn(placement.Dropping) == source })
+	source.until[stale] = 0
+	target = w.holderIn(placement.Ready)
+	return w, source, target
+}
+
+// S2: the new copy is destroyed just before the old one is deleted.
+func TestSuccessorIsDestroyedAfterMove(t *testing.T) {
+	for name, destroy := range map[string]func(*node){"file damaged": (*node).damageFile, "disk lost": (*node).loseDisk} {
+		t.Run(name, func(t *testing.T) {
+			w, source, target := justMoved(t)
+			destroy(target)
+			w.stepUntil(t, "the old copy is deleted", func() bool { return len(source.files) == 0 })
+			if n := w.Counts["file erased: "+string(replaced)]; n != 1 {
+				t.Errorf("%d replaced copies were erased, want 1", n)
+			}
+		})
+	}
+}
+
+// A restore takes the drop back. The check then guards the old copy again.
+func TestRestoredCopyIsNotReplaced(t *testing.T) {
+	w, source, target := justMoved(t)
+	target.damageFile()
+	w.command(&fsm.SetEligibility{Node: source.id, Eligibility: placement.Eligible})
+	w.restore()
+	w.restartAll()
+	w.longestPause(t, 20*time.Second)
+	if v := w.Machine.View(); v.LiveCount(v.Chain("a")) != 1 || len(source.files) != 1 {
+		t.Fatalf("the old copy is not live again\n%s", w.dump("a"))
+	}
+	last := source.files[0]
+	source.files = nil
+	w.judgeFile(source, last)
+	if w.failed == nil {
+		t.Error("the check allows a node to delete the only live copy")
 	}
 }
 

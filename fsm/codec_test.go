@@ -217,11 +217,43 @@ func TestEmptyListsAreUnset(t *testing.T) {
 	}
 }
 
-// No input may crash the decoder, and whatever it accepts must decode to the same batch
-// again after encoding.
+// raisedState returns the state of a snapshot, raised to the level of this build.
+func raisedState(t *testing.T, snapshot []byte) *Machine {
+	t.Helper()
+	m := New()
+	if err := m.Restore(bytes.NewReader(snapshot)); err != nil {
+		t.Fatal(err)
+	}
+	raise := &Batch{Ops: []Op{{Body: &RaiseLevel{Level}}}}
+	if r := m.applyBatch(stateOf(m).index+1, stateOf(m).term, raise)[0]; !r.OK() {
+		t.Fatal(r.Detail)
+	}
+	return m
+}
+
+// checkApplies applies the entry of b to m. Only a level above that of m may stop it, and a node must be able to
+// start from a snapshot of the result.
+func checkApplies(t *testing.T, m *Machine, b *Batch, data []byte) {
+	t.Helper()
+	s := stateOf(m)
+	mustStop := b.Level > s.level
+	if _, err := m.Apply(s.index+1, b.Term, data); (err != nil) != mustStop {
+		t.Fatalf("an entry of level %d in a state of level %d: the error is %v", b.Level, s.level, err)
+	}
+	if _, err := ReadSnapshot(bytes.NewReader(viewBytes(t, m.View()))); err != nil {
+		t.Fatalf("applied, but the snapshot is not readable: %v", err)
+	}
+}
+
+// No input may crash the decoder. Whatever it accepts must apply to an empty state and to
+// states in use, and decode to the same batch again after encoding.
 func FuzzDecodeBatch(f *testing.F) {
 	for _, body := range samples() {
 		f.Add(readGolden(f, "op-"+kindName(body)))
+	}
+	var snapshots [][]byte
+	for _, name := range []string{"snapshot-3", "snapshot-6", "snapshot-7", "snapshot-10", "snapshot-11"} {
+		snapshots = append(snapshots, readGolden(f, name))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
 		b, err := DecodeBatch(data)
@@ -231,9 +263,9 @@ func FuzzDecodeBatch(f *testing.F) {
 			}
 			return
 		}
-		m := New()
-		if _, err := m.Apply(1, 1, data); err != nil {
-			t.Fatalf("decoded, but not applied: %v", err)
+		checkApplies(t, New(), &b, data)
+		for _, snapshot := range snapshots {
+			checkApplies(t, raisedState(t, snapshot), &b, data)
 		}
 		first, err := EncodeBatch(b)
 		if err != nil {

@@ -32,11 +32,28 @@ func (h *history) keeps(s *server) bool {
 	return h.last == write{} || s != nil && slices.Contains(s.log, h.last)
 }
 
+// heir returns the copy with which a chain goes on after a grant, or nil. That is the chosen one, unless it has lost
+// its data since its seal. It then cannot lead, and a member that has every confirmed write takes its place.
+func (w *World) heir(op *fsm.GrantPrimary) *server {
+	r := w.Machine.View().Replication(op.Chain)
+	data := holder.Replica{Chain: op.Chain, ID: r.ID}
+	chosen := w.node(op.Node).server(data)
+	if op.AllowLoss || (chosen != nil && !chosen.blank) {
+		return chosen
+	}
+	for _, m := range r.Members {
+		if s := w.node(m.Node).server(data); s != nil && !s.blank && w.history(r.ID).keeps(s) {
+			return s
+		}
+	}
+	return chosen
+}
+
 // granted follows a grant.
 func (w *World) granted(op *fsm.GrantPrimary) {
 	o := w.Machine.View().Owner(op.Chain)
 	h := w.history(o.Replication.ID)
-	if s := w.node(op.Node).server(holder.Replica{Chain: op.Chain, ID: o.Replication.ID}); s != nil {
+	if s := w.heir(op); s != nil {
 		h.logs[o.Token] = s.log
 	}
 	for _, s := range w.servers(op.Chain) { // no disk of this simulation goes back in time

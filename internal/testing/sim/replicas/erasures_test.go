@@ -119,3 +119,41 @@ func TestFaultExcusesOnlyReplacedCopy(t *testing.T) {
 		}
 	}
 }
+
+// R1: a node loses its data between its seal and its grant. A copy that has left the members may still be dropped.
+func TestChosenCopyIsLostBeforeItsGrant(t *testing.T) {
+	if err := New(Options{Seed: 2870341980021043722, Voting: true}).Run(); err != nil {
+		t.Error(err)
+	}
+}
+
+// The check counts on another member only if the chosen copy is lost, and that member has every confirmed write.
+func TestHeirHasConfirmedWrites(t *testing.T) {
+	intact := func(*server) {}
+	behind := func(s *server) { s.log = s.log[:1] }
+	diskLost := func(s *server) { s.node.loseDisk() }
+	for _, test := range []struct {
+		name           string
+		chosen, others func(*server)
+		allowLoss      bool
+		wantOther      bool
+	}{
+		{"memory lost", (*server).restart, intact, false, true},
+		{"disk lost", diskLost, intact, false, true},
+		{"a wrong choice", behind, intact, false, false},
+		{"no member has the writes", diskLost, behind, false, false},
+		{"an operator's choice", (*server).restart, intact, true, false},
+	} {
+		w := calm(t, 1, placement.SilenceStop)
+		w.durable = false
+		servers := w.servers("a")
+		test.chosen(servers[0])
+		for _, s := range servers[1:] {
+			test.others(s)
+		}
+		heir := w.heir(&fsm.GrantPrimary{Chain: "a", Node: servers[0].node.id, AllowLoss: test.allowLoss})
+		if other := heir != nil && heir != servers[0]; other != test.wantOther {
+			t.Errorf("%s: another member counts: %v, want %v", test.name, other, test.wantOther)
+		}
+	}
+}

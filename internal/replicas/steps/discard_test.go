@@ -29,25 +29,9 @@ func TestLeftBehindCopyIsNotReportedDropped(t *testing.T) {
 // S38: a node has seen its copy in a recovered state, which then went on with other data under that id. The
 // deletion of that chain says nothing about the copy.
 func TestDeletionSparesADoubtedCopy(t *testing.T) {
-	m := fsm.New()
-	for _, op := range []fsm.Body{
-		&fsm.Genesis{ClusterID: "c", Name: "test", Lineage: "recovered"},
-		&fsm.RaiseLevel{Level: fsm.Level},
-		fsm.NewAnnounce(&placement.Node{
-			ID: "a", Instance: "i", Process: "p", Role: placement.RoleServer, FeatureLevel: fsm.Level,
-		}),
-		fsm.NewPutChain("db", placement.Spec{Desired: 1}),
-		&fsm.DeleteChain{Chain: "db"},
-	} {
-		data, err := fsm.EncodeBatch(fsm.Batch{Ops: []fsm.Op{{Actor: "test", Reason: "test", Body: op}}})
-		if err == nil {
-			_, err = m.Apply(m.View().Index+1, 1, data)
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	deleted := m.View()
+	m := newMachine(t, "recovered")
+	apply(t, m, fsm.NewPutChain("db", placement.Spec{Desired: 1}))
+	deleted := apply(t, m, &fsm.DeleteChain{Chain: "db"})
 	for _, doubted := range []bool{true, false} {
 		earlier := *deleted
 		earlier.Chains = placement.TableOf(map[placement.ChainID]*placement.Chain{
@@ -63,4 +47,64 @@ func TestDeletionSparesADoubtedCopy(t *testing.T) {
 			t.Errorf("the members were doubted: %t; the copy is dropped: %t", doubted, drop)
 		}
 	}
+}
+
+// S38: a removed node returns with earlier data of a database, which the state lists as an orphan. The deletion of the
+// database keeps no version of that data, so it must not erase it. Data that nobody has listed goes with its chain.
+func TestDeletionSparesAListedOrphan(t *testing.T) {
+	const lineage = "lineage"
+	earlier := holder.Replica{Chain: "db", ID: lineage + "-1"}
+	for _, isListed := range []bool{true, false} {
+		m := newMachine(t, lineage)
+		v := apply(t, m, fsm.NewPutChain("db", placement.Spec{Desired: 1, Owned: true, Acks: new(0)}))
+		process := v.Node("a").Incarnation
+		running := NewSet("a", []holder.Replica{earlier})
+		running.See(v, process)
+		if isListed {
+			report, _ := running.Report()
+			apply(t, m, (*fsm.Report)(&report))
+		}
+
+		v = apply(t, m, &fsm.DeleteChain{Chain: "db"})
+		restarted := NewSet("a", []holder.Replica{earlier})
+		for name, s := range map[string]*Set{"running": running, "restarted": restarted} {
+			s.See(v, process)
+			if drop := s.copies[0].drop; drop == isListed {
+				t.Errorf("the copy was listed: %t; the %s process drops it: %t", isListed, name, drop)
+			}
+		}
+
+		if isListed {
+			running.See(apply(t, m, &fsm.PurgeOrphan{Node: "a", Chain: "db"}), process)
+			if !running.copies[0].drop {
+				t.Error("the orphan stays after its purge")
+			}
+		}
+	}
+}
+
+// newMachine returns the state machine of a new cluster, whose only node is a.
+func newMachine(t *testing.T, lineage string) *fsm.Machine {
+	t.Helper()
+	m := fsm.New()
+	apply(t, m, &fsm.Genesis{ClusterID: "c", Name: "test", Lineage: lineage})
+	apply(t, m, &fsm.RaiseLevel{Level: fsm.Level})
+	apply(t, m, fsm.NewAnnounce(&placement.Node{
+		ID: "a", Instance: "i", Process: "p", Role: placement.RoleServer, FeatureLevel: fsm.Level,
+		Capabilities: placement.Capabilities{{Key: placement.CapabilityAdapter, Text: "yes"}},
+	}))
+	return m
+}
+
+// apply commits an operation, and returns the new state.
+func apply(t *testing.T, m *fsm.Machine, op fsm.Body) *fsm.View {
+	t.Helper()
+	data, err := fsm.EncodeBatch(fsm.Batch{Ops: []fsm.Op{{Actor: "test", Reason: "test", Body: op}}})
+	if err == nil {
+		_, err = m.Apply(m.View().Index+1, 1, data)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return m.View()
 }

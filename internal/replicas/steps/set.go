@@ -263,7 +263,7 @@ func (s *Set) informUnlisted(c *Copy) {
 		// From level 12 on, the order names the ID. It stands when the state has forgotten it.
 		Released: c.released || c.deleted || (!c.keepsData && s.isDiscarded(c, true)),
 		Unproven: !s.knowsHistory(c),
-		Obsolete: s.isDeleted(c),
+		Obsolete: !c.released && s.isDeleted(c) && !s.isOrphan(c),
 	})
 	if settled || kept {
 		c.deleted = c.drop
@@ -313,6 +313,16 @@ func (s *Set) isDeleted(c *Copy) bool {
 	return ok && tomb.Epoch >= created || slices.ContainsFunc(s.tasks.Discard, func(d placement.Discard) bool {
 		return d.Chain == c.Chain && !d.Foreign && d.Epoch >= created
 	})
+}
+
+// isOrphan reports whether the state lists a copy as data that waits for an operator. The deletion of a chain with its
+// id keeps no version of that data, so an erasure could not be undone (docs/internals/rules.md#s38).
+func (s *Set) isOrphan(c *Copy) (found bool) {
+	s.view.UnlistedCopies(s.node, func(u fsm.UnlistedCopy) bool {
+		found = u.Chain == c.Chain && u.Data == c.ID && u.Foreign && u.Unadopted()
+		return !found
+	})
+	return found
 }
 
 // isDiscarded reports whether a discard names a copy as it was reported.

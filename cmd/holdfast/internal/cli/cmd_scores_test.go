@@ -48,12 +48,16 @@ func TestScoresCommands(t *testing.T) {
 	})
 }
 
-// The chains of the cluster and the last table of the source decide whether a column such as name has chains.
+// Existing chains, deleted ones, and the last table of the source decide whether a column such as name has chains.
 func TestScoresUncertainColumn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startConsole(t, testcluster.Options{Nodes: 3})
 		c.do("chain create db --desired 1")
 		c.do("chain create web --desired 1 --label tier=gold")
+		for _, id := range []string{"left", "went"} {
+			c.do("chain create " + id + " --desired 1")
+			c.do("chain delete " + id + " --reason left")
+		}
 		c.do("scores put - --source old < chain,node,score\ngone,n1,1")
 		for _, command := range []string{"plan --scores -", "scores put -"} {
 			const header = " < name,node,score\n"
@@ -62,6 +66,7 @@ func TestScoresUncertainColumn(t *testing.T) {
 			c.do(command+header+"a,n1,1\ne,n2,1\nweb,n3,1", "because it names one")
 			c.do(command+header+"tier = gold,n1,1", "because it names one")
 			c.do(command+" --source old"+header+"gone,n1,1", "because it repeats")
+			c.do(command+header+"b,n1,1\nm,n2,1\nwent,n3,1", "because it names a deleted one")
 			c.fails(command+header+"web,n1,1\nno id!,n2,0", "line 3", "no id!")
 		}
 	})

@@ -19,13 +19,16 @@ type Cluster interface {
 
 	// WasScored reports whether one of texts is the chain of a row in the source's last table.
 	WasScored(texts []string) (bool, error)
+
+	// WasDeleted reports whether one of texts is the id of a chain whose deletion can still be undone.
+	WasDeleted(texts []string) (bool, error)
 }
 
 // findChains gives each record the chain from the best of its columns that count.
 //
 // A name such as id or project may mean anything, and the form of a cell proves nothing, so such a column needs
-// evidence. The last table is evidence because a chain may be deleted while its low score is still pushed.
-// That score must not spread to all chains, which would empty the node.
+// evidence. The last table and the deleted chains are evidence because a chain may be deleted while its low score is
+// still pushed. That score must not spread to all chains, which would empty the node.
 func (r *reader) findChains(cluster Cluster) error {
 	slices.SortStableFunc(r.columns, func(a, b *column) int { return cmp.Compare(b.match, a.match) })
 	r.undecided = map[target]int{}
@@ -55,6 +58,7 @@ func (r *reader) findChains(cluster Cluster) error {
 			uncertain, byTexts(cluster.WasScored),
 			`it repeats the last table; if the rows are for all chains, remove it, or use "holdfast scores clear" once`,
 		},
+		{named, byTexts(cluster.WasDeleted), "it names a deleted one; if the rows are for all chains, remove it"},
 		{planned, always, "it does not seem to describe nodes; if the rows are for all chains, remove it"},
 	} {
 		for _, c := range rule.columns {

@@ -11,7 +11,8 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 )
 
-// shops is a cluster with the chains shop-1 and n1. Its last table has a row for the chain gone.
+// shops is a cluster with the chains shop-1 and n1. Its last table has a row for the chain gone. The chains left and 2
+// were deleted.
 type shops struct{}
 
 func (shops) HasChain(texts []string) (bool, error) {
@@ -19,6 +20,10 @@ func (shops) HasChain(texts []string) (bool, error) {
 }
 
 func (shops) WasScored(texts []string) (bool, error) { return slices.Contains(texts, "gone"), nil }
+
+func (shops) WasDeleted(texts []string) (bool, error) {
+	return slices.Contains(texts, "left") || slices.Contains(texts, "2"), nil
+}
 
 // read returns the rows and warnings of a text in one line, or its error.
 func read(text, nodeLabel string) string {
@@ -170,6 +175,7 @@ func TestEvidence(t *testing.T) {
 		{"", "new", "n1", "* n1 0, new n1 0"},
 		{"*", "new", "n2", "* n1 0, new n2 0"},
 		{"gone", "new", "n2", "gone n1 0, new n2 0"},
+		{"new", "left", "n2", "new n1 0, left n2 0"},
 	} {
 		for _, name := range []string{"id", "name", "project_id", "account"} {
 			for _, form := range []string{
@@ -252,6 +258,7 @@ func TestSeveralColumns(t *testing.T) {
 	for _, c := range []struct{ text, want string }{
 		{"project_id,name,node,score\nacme,shop-1,n1,0", "shop-1 n1 0"},
 		{"id,name,node,score\n1,shop-1,n1,0\n2,new,n1,1", "shop-1 n1 0, new n1 1"},
+		{"project_id,name,node,score\nleft,shop-1,n1,0", "shop-1 n1 0"},
 		{"id,id,node,score\n1,7,n1,0", "* n1 0"},
 		{"tenant,shard,node,score\nacme,shop-1,n1,0", "shop-1 n1 0"},
 		{"tenant,shard,node,score\na,,n1,0\n,b,n1,1", "a n1 0, b n1 1"},

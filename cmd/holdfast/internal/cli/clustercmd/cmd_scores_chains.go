@@ -37,7 +37,7 @@ func (k *knownChains) HasChain(texts []string) (bool, error) {
 			ids = append(ids, text)
 		}
 	}
-	if found, err := k.hasID(ids); found || err != nil || len(labels) == 0 {
+	if found, err := hasID(ids, k.firstID); found || err != nil || len(labels) == 0 {
 		return found, err
 	}
 	for c, err := range k.client.AllChains(k.ctx, "", k.opts...) {
@@ -53,15 +53,24 @@ func (k *knownChains) HasChain(texts []string) (bool, error) {
 	return false, nil
 }
 
-// hasID reports whether one of the sorted ids exists. After each miss it skips to the next chain that exists,
-// so it neither lists all chains nor asks for every id.
-func (k *knownChains) hasID(ids []string) (bool, error) {
+// WasDeleted implements scorefile.Cluster.
+func (k *knownChains) WasDeleted(texts []string) (bool, error) {
+	ids := slices.DeleteFunc(slices.Clone(texts), func(text string) bool {
+		_, err := placement.ParseChainID(text)
+		return err != nil
+	})
+	return hasID(ids, k.firstDeletedID)
+}
+
+// hasID reports whether one of the sorted ids is in a list of chains, which firstID reads. After each miss it skips to
+// the next chain of the list, so it neither reads all chains nor asks for every id.
+func hasID(ids []string, firstID func(client.Page) (string, error)) (bool, error) {
 	for len(ids) > 0 {
-		first, err := k.firstID(client.Page{Prefix: ids[0]})
+		first, err := firstID(client.Page{Prefix: ids[0]})
 		if err != nil || first == ids[0] {
 			return err == nil, err
 		}
-		next, err := k.firstID(client.Page{After: ids[0]})
+		next, err := firstID(client.Page{After: ids[0]})
 		if err != nil || next == "" {
 			return false, err
 		}
@@ -75,6 +84,22 @@ func (k *knownChains) hasID(ids []string) (bool, error) {
 func (k *knownChains) firstID(page client.Page) (string, error) {
 	page.Limit = 1
 	list, err := k.client.Chains(k.ctx, page, k.opts...)
+	if err != nil {
+		return "", lookupError{err}
+	}
+	if len(list.Chains) == 0 {
+		return "", nil
+	}
+	return list.Chains[0].ID, nil
+}
+
+// firstDeletedID is firstID for the deleted chains.
+func (k *knownChains) firstDeletedID(page client.Page) (string, error) {
+	page.Limit = 1
+	list, err := k.client.DeletedChains(k.ctx, page, k.opts...)
+	if kit.IsCode(err, api.NotFound) { // too old to undo a deletion
+		return "", nil
+	}
 	if err != nil {
 		return "", lookupError{err}
 	}

@@ -17,6 +17,22 @@ const (
 	graceMin  = 200 * time.Millisecond // for further answers, after the first one of another node
 )
 
+// shortestWait is the least to which [Client.shorten] cuts a time. A node on a local network answers well within it.
+const shortestWait = 20 * time.Millisecond
+
+// shorten returns the time to use for one of the three waits of a check: quietCall, headStart or graceMin.
+//
+// No probe outlives the last request. So callers that always give up within 0.9 s would never see a check end, and
+// would stay with a silent node for ever. After a caller has given up, the next check therefore fits into the time that
+// this caller has waited.
+func (c *Client) shorten(usual time.Duration) time.Duration {
+	patience := time.Duration(c.patience.Load())
+	if patience == 0 {
+		return usual
+	}
+	return min(usual, max(patience/4, shortestWait))
+}
+
 // health is what a probe has found. More is better.
 type health int
 
@@ -77,7 +93,10 @@ func (c *Client) startCheck(at subject) *check {
 	go func() {
 		defer close(ch.done)
 		defer cancel()
-		nodes := compare(ctx, at, c.probes(ctx, at))
+		nodes := c.compare(ctx, at, c.probes(ctx, at))
+		if ctx.Err() == nil {
+			c.patience.Store(0)
+		}
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		ch.nodes = nodes
@@ -103,9 +122,9 @@ func (c *Client) probes(ctx context.Context, of subject) (probes []func() health
 
 // compare probes one node and, unless that is healthy, all others. It has no fixed time limit for an answer,
 // because all nodes may be slow or far away: a node is silent if it takes twice as long as another one.
-func compare(ctx context.Context, of subject, probes []func() health) []health {
+func (c *Client) compare(ctx context.Context, of subject, probes []func() health) []health {
 	at := of.at
-	grace := graceMin
+	grace := c.shorten(graceMin)
 	if of.balanced {
 		grace = graceBalanced
 	}
@@ -118,7 +137,8 @@ func compare(ctx context.Context, of subject, probes []func() health) []health {
 	go ask(at)
 	nodes := make([]health, len(probes))
 	begin := time.Now()
-	others := time.After(headStart)
+	start := c.shorten(headStart)
+	others := time.After(start)
 	var end <-chan time.Time
 	for nodes[at] != healthy {
 		select {
@@ -134,7 +154,7 @@ func compare(ctx context.Context, of subject, probes []func() health) []health {
 			if of.balanced && !slices.Contains(nodes, silent) {
 				return nodes
 			}
-			took := time.Since(begin) - headStart
+			took := time.Since(begin) - start
 			if end == nil && a.health != silent && a.from != at {
 				end = time.After(max(took, grace))
 			}

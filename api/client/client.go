@@ -32,6 +32,7 @@ type Client struct {
 	// writer is 1 + the index of the address at which the leader was found, or 0. forwarded counts the writes that
 	// have not gone there directly.
 	writer, forwarded atomic.Int64
+	patience          atomic.Int64 // the time.Duration after which the last caller gave up; 0 = it did not
 
 	mu      sync.Mutex              // guards the elements of checks and probers
 	checks  map[subject]*check      // the latest one of each; nil if the client does not check its nodes

@@ -116,11 +116,18 @@ type attempt func(ctx context.Context, at int) error
 
 // tryOne makes one attempt, and takes the preference from the address if its node has failed. A caller's cancel says
 // nothing about the node. Neither does a deadline that ends while the node may still wait, as it does in a watch.
+// In both cases, the next request checks the node sooner; see [Client.shorten].
 func (c *Client) tryOne(ctx context.Context, k *call, at int, try attempt) error {
-	due := time.Now().Add(k.wait)
+	began := time.Now()
 	err := try(ctx, at)
 	deadline, _ := ctx.Deadline()
-	overdue := errors.Is(ctx.Err(), context.DeadlineExceeded) && deadline.After(due)
+	overdue := errors.Is(ctx.Err(), context.DeadlineExceeded) && deadline.After(began.Add(k.wait))
+	gaveUp := err != nil && ctx.Err() != nil && !overdue
+	var patience time.Duration
+	if gaveUp && !k.once && len(c.addrs) > 1 { // a sync is sent once, and workers cancel those as a routine
+		patience = time.Since(began)
+	}
+	c.patience.Store(int64(patience))
 	if err != nil && retryable(err) && (ctx.Err() == nil || overdue) {
 		c.demote(at)
 		if p, ok := errors.AsType[*api.Problem](err); !ok || p.Code != api.Overloaded { // new connections add load

@@ -45,7 +45,8 @@ func (c *Client) monitor(ctx context.Context, at int, k *call) (context.Context,
 		return ctx, m
 	}
 	checking, stop := context.WithCancel(ctx)
-	timer := time.AfterFunc(quietCall, func() { m.run(checking, c, at, k) }) // most requests need no goroutine
+	quiet := c.shorten(quietCall)
+	timer := time.AfterFunc(quiet, func() { m.run(checking, c, at, k) }) // most requests need no goroutine
 	m.stop = func() {
 		timer.Stop()
 		stop()

@@ -255,6 +255,66 @@ func TestEndedRequestsKeepHealthyNode(t *testing.T) {
 	}
 }
 
+// Callers that always give up before a usual check would end still get away from a silent node, by their second call.
+// They stay with a node that is only busy, and never go to a silent one.
+func TestImpatientCallers(t *testing.T) {
+	hangs, busy := ailing{hangs: true}, ailing{work: time.Minute}
+	canceled := func(c *Client, after time.Duration) {
+		ctx, cancel := context.WithCancel(context.Background())
+		defer time.AfterFunc(after, cancel).Stop()
+		_ = thaw(ctx, c)
+	}
+	poll := func(c *Client, after time.Duration) {
+		ctx, cancel := context.WithTimeout(context.Background(), after)
+		defer cancel()
+		_, _ = c.Chain(ctx, "c", After(7, time.Minute))
+	}
+	for _, tc := range []struct {
+		name   string
+		nodes  []ailing
+		call   func(*Client, time.Duration)
+		writer int64
+		asked  string
+	}{
+		{"silent", []ailing{hangs, {}}, canceled, 0, "aabb"},
+		{"silent leader", []ailing{hangs, {}}, canceled, 1, "aabb"},
+		{"two silent", []ailing{hangs, hangs, {}}, canceled, 0, "aacc"},
+		{"silent, long poll", []ailing{hangs, {}}, poll, 0, "aabb"},
+		{"busy", []ailing{busy, {}}, canceled, 0, "aaa"},
+		{"long poll", []ailing{{}, {}}, poll, 0, "aaa"},
+		{"far away, and the other silent", []ailing{{latency: time.Second}, hangs}, canceled, 0, "aaa"},
+	} {
+		for _, after := range []time.Duration{100 * time.Millisecond, 500 * time.Millisecond, 800 * time.Millisecond} {
+			t.Run(tc.name+" "+after.String(), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					w, c := newWard(t, tc.nodes...)
+					c.writer.Store(tc.writer)
+					for range 3 {
+						tc.call(c, after)
+					}
+					w.want(t, tc.asked)
+				})
+			})
+		}
+	}
+}
+
+// One canceled call shortens only the next check. Later checks give the node the usual time to answer a probe.
+func TestCancelShortensOneCheck(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, c := newWard(t, ailing{work: time.Second}, ailing{})
+		canceled, cancel := context.WithCancel(t.Context())
+		time.AfterFunc(100*time.Millisecond, cancel)
+		_ = thaw(canceled, c)
+
+		time.AfterFunc(time.Second, func() { w.set("a", ailing{latency: headStart}) })
+		if _, err := c.Chain(t.Context(), "c", After(7, 10*time.Second)); err != nil {
+			t.Fatal(err)
+		}
+		w.want(t, "aa")
+	})
+}
+
 // A hundred calls that wait for one node need no more probes than one does.
 func TestCallsShareProbes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

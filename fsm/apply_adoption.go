@@ -258,12 +258,17 @@ func (t *tx) askForInventory(id placement.NodeID) {
 	t.ignoreInventoriesBefore(id, t.rev)
 }
 
-// cancelAdoptions cancels pending adoptions because the chain gets other content.
+// cancelAdoptions cancels pending adoptions because the chain gets other content. A node may have finished the adoption
+// without reporting it. Its foreign copy is then gone, which only a new inventory shows.
 func (t *tx) cancelAdoptions(id placement.ChainID) {
 	for _, s := range t.unlisted.ofChain(id) {
-		if s.Verdict == CopyAdopt {
-			s.Verdict = CopyWait
-			t.unlisted.set(s)
+		if s.Verdict != CopyAdopt {
+			continue
+		}
+		s.Verdict = CopyWait
+		t.unlisted.set(s)
+		if t.level >= feature.Relisted && s.Foreign && t.node(s.Node) != nil {
+			t.askForInventory(s.Node)
 		}
 	}
 }

@@ -3,6 +3,7 @@ package fsm
 import (
 	"bytes"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -82,5 +83,34 @@ func TestS29RevertVerifiesOnlyCopy(t *testing.T) {
 	d.list("b")
 	if tasks := d.m.View().Tasks("b"); len(tasks.Discard) > 0 || len(tasks.List) != 1 || !tasks.List[0].Adopt {
 		t.Errorf("node b does not adopt its copy: %+v", tasks)
+	}
+}
+
+// S1: a write overtakes the report that a node has adopted its existing copy. The state must not go on counting on that
+// copy if it is gone, or a later chain with the same id would wait for it for ever.
+func TestS1WriteDuringAdoption(t *testing.T) {
+	existing := placement.ReportItem{
+		Chain: "x", Epoch: 68, Phase: placement.ReportReady, Foreign: true,
+		SHA256: strings.Repeat("e", 64), SizeBytes: 1,
+	}
+	for _, hasAdopted := range []bool{true, false} {
+		r := newRig(t, "a")
+		r.report("a", true, existing)
+		r.do(NewPutChain("x", spec(1)))
+		write := r.stored("x", 1, "a")
+		r.do(write)
+		written := placement.ReportItem{
+			Chain: "x", Epoch: r.holder("x", "a").Epoch, Phase: placement.ReportReady, SHA256: write.SHA256,
+		}
+		if r.m.View().Tasks("a").WantInventory {
+			held := []placement.ReportItem{written}
+			if !hasAdopted {
+				held = append(held, existing)
+			}
+			r.report("a", true, held...)
+		}
+		if isListed := r.m.View().HasUnlisted("a", "x"); isListed == hasAdopted {
+			t.Errorf("the node has adopted its copy: %t; the state lists it: %t", hasAdopted, isListed)
+		}
 	}
 }

@@ -431,3 +431,20 @@ func TestMovedMembers(t *testing.T) {
 		})
 	}
 }
+
+// A new node can hear the leader's raft messages before it knows the leader's address, and checks its links meanwhile.
+func TestPingWithoutAddressLogsNoError(t *testing.T) {
+	bubble(t, func(t *testing.T, net *simnet.Net) {
+		nodes := five(t, net, options{})
+		defer stopAll(nodes...)
+		if nodes[0].Ping(t.Context(), "", "") {
+			t.Error("an unknown node has answered")
+		}
+		if !nodes[0].Ping(t.Context(), "n2", "") {
+			t.Error("n2 has not answered at its gossiped address")
+		}
+		if log := nodes[0].log.String(); strings.Contains(log, "[ERROR]") {
+			t.Error(log)
+		}
+	})
+}

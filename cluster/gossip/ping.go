@@ -3,7 +3,7 @@ package gossip
 import "context"
 
 // Ping reports whether a node answers one packet in time. It uses the node's gossiped address if the node
-// is alive, and the given address otherwise.
+// is alive, and the given address otherwise. That is empty if the caller does not know it yet.
 func (g *Gossip) Ping(ctx context.Context, node, address string) bool {
 	list := g.memberlist.Load()
 	if list == nil {
@@ -11,6 +11,9 @@ func (g *Gossip) Ping(ctx context.Context, node, address string) bool {
 	}
 	if m := g.member(node); m.Alive {
 		address = m.Gossip // an IP address, which needs no DNS lookup
+	}
+	if address == "" {
+		return false
 	}
 	answered := make(chan bool, 1)
 	go func() { // memberlist cannot cancel a ping, but gives up after ProbeTimeout

@@ -17,8 +17,9 @@ const (
 	graceMin  = 200 * time.Millisecond // for further answers, after the first one of another node
 )
 
-// shortestWait is the least to which [Client.shorten] cuts a time. A node on a local network answers well within it.
-const shortestWait = 20 * time.Millisecond
+// firstPatienceMin is the least patience that a client assumes after one caller has given up, which is a routine. A
+// node on a local network answers well within a quarter of it.
+const firstPatienceMin = 80 * time.Millisecond
 
 // shorten returns the time to use for one of the three waits of a check: quietCall, headStart or graceMin.
 //
@@ -30,7 +31,7 @@ func (c *Client) shorten(usual time.Duration) time.Duration {
 	if patience == 0 {
 		return usual
 	}
-	return min(usual, max(patience/4, shortestWait))
+	return min(usual, patience/4)
 }
 
 // health is what a probe has found. More is better.

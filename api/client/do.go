@@ -119,6 +119,7 @@ type attempt func(ctx context.Context, at int) error
 // In both cases, the next request checks the node sooner; see [Client.shorten].
 func (c *Client) tryOne(ctx context.Context, k *call, at int, try attempt) error {
 	began := time.Now()
+	isHurried := c.patience.Load() != 0
 	err := try(ctx, at)
 	deadline, _ := ctx.Deadline()
 	overdue := errors.Is(ctx.Err(), context.DeadlineExceeded) && deadline.After(began.Add(k.wait))
@@ -126,6 +127,9 @@ func (c *Client) tryOne(ctx context.Context, k *call, at int, try attempt) error
 	var patience time.Duration
 	if gaveUp && !k.once && len(c.addrs) > 1 { // a sync is sent once, and workers cancel those as a routine
 		patience = time.Since(began)
+		if !isHurried {
+			patience = max(patience, firstPatienceMin)
+		}
 	}
 	c.patience.Store(int64(patience))
 	if err != nil && retryable(err) && (ctx.Err() == nil || overdue) {

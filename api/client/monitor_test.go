@@ -259,11 +259,6 @@ func TestEndedRequestsKeepHealthyNode(t *testing.T) {
 // They stay with a node that is only busy, and never go to a silent one.
 func TestImpatientCallers(t *testing.T) {
 	hangs, busy := ailing{hangs: true}, ailing{work: time.Minute}
-	canceled := func(c *Client, after time.Duration) {
-		ctx, cancel := context.WithCancel(context.Background())
-		defer time.AfterFunc(after, cancel).Stop()
-		_ = thaw(ctx, c)
-	}
 	poll := func(c *Client, after time.Duration) {
 		ctx, cancel := context.WithTimeout(context.Background(), after)
 		defer cancel()
@@ -276,13 +271,13 @@ func TestImpatientCallers(t *testing.T) {
 		writer int64
 		asked  string
 	}{
-		{"silent", []ailing{hangs, {}}, canceled, 0, "aabb"},
-		{"silent leader", []ailing{hangs, {}}, canceled, 1, "aabb"},
-		{"two silent", []ailing{hangs, hangs, {}}, canceled, 0, "aacc"},
+		{"silent", []ailing{hangs, {}}, cancelCall, 0, "aabb"},
+		{"silent leader", []ailing{hangs, {}}, cancelCall, 1, "aabb"},
+		{"two silent", []ailing{hangs, hangs, {}}, cancelCall, 0, "aacc"},
 		{"silent, long poll", []ailing{hangs, {}}, poll, 0, "aabb"},
-		{"busy", []ailing{busy, {}}, canceled, 0, "aaa"},
+		{"busy", []ailing{busy, {}}, cancelCall, 0, "aaa"},
 		{"long poll", []ailing{{}, {}}, poll, 0, "aaa"},
-		{"far away, and the other silent", []ailing{{latency: time.Second}, hangs}, canceled, 0, "aaa"},
+		{"far away, and the other silent", []ailing{{latency: time.Second}, hangs}, cancelCall, 0, "aaa"},
 	} {
 		for _, after := range []time.Duration{100 * time.Millisecond, 500 * time.Millisecond, 800 * time.Millisecond} {
 			t.Run(tc.name+" "+after.String(), func(t *testing.T) {
@@ -297,6 +292,56 @@ func TestImpatientCallers(t *testing.T) {
 			})
 		}
 	}
+}
+
+// cancelCall makes a write, and cancels it after a time.
+func cancelCall(c *Client, after time.Duration) {
+	ctx, cancel := context.WithCancel(context.Background())
+	defer time.AfterFunc(after, cancel).Stop()
+	_ = thaw(ctx, c)
+}
+
+// Callers that always give up within milliseconds get away from a silent node too, by their third call.
+func TestVeryImpatientCallers(t *testing.T) {
+	for _, tc := range []struct {
+		name  string
+		nodes []ailing
+		asked string
+	}{
+		{"silent", []ailing{{hangs: true}, {}}, "aaabb"},
+		{"busy", []ailing{{work: time.Minute}, {}}, "aaaa"},
+		{"busy, and the other silent", []ailing{{work: time.Minute}, {hangs: true}}, "aaaa"},
+	} {
+		for _, after := range []time.Duration{time.Millisecond, 10 * time.Millisecond, 50 * time.Millisecond} {
+			t.Run(tc.name+" "+after.String(), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					w, c := newWard(t, tc.nodes...)
+					for range 4 {
+						cancelCall(c, after)
+					}
+					w.want(t, tc.asked)
+				})
+			})
+		}
+	}
+}
+
+// Calls that are canceled together count as one. They do not make the client leave a node for a slightly faster one.
+func TestCancelOfManyCallsKeepsNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, c := newWard(t, ailing{work: time.Second}, ailing{})
+		var calls sync.WaitGroup
+		for range 3 {
+			calls.Go(func() { cancelCall(c, time.Millisecond) })
+		}
+		calls.Wait()
+
+		w.set("a", ailing{latency: 10 * time.Millisecond, work: time.Second})
+		if err := thaw(t.Context(), c); err != nil {
+			t.Fatal(err)
+		}
+		w.want(t, "aaaa")
+	})
 }
 
 // One canceled call shortens only the next check. Later checks give the node the usual time to answer a probe.

@@ -92,6 +92,13 @@ func (c *Copy) lossyGrant() *placement.LossyGrant {
 	return g
 }
 
+// hasSetAside reports whether the node has the copy that was set aside, or still has the order to delete it. That order
+// would also erase another copy that took the ID.
+func (s *Set) hasSetAside(aside holder.Replica) bool {
+	_, found := s.find(aside)
+	return found || s.view.ReleasedData(s.node, aside.Chain, aside.ID)
+}
+
 // mayDrop reports whether the copy is to be dropped, and known to be nothing that a grant has left behind.
 func (c *Copy) mayDrop() bool {
 	g := c.lossyGrant()

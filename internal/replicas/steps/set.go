@@ -224,9 +224,7 @@ func (s *Set) inform(c *Copy) {
 		s.informUnlisted(c)
 		return
 	}
-	c.hasAside = r.Lossy != nil && slices.ContainsFunc(s.named(c.Chain), func(x *Copy) bool {
-		return x.ID == r.Lossy.AsideID()
-	})
+	c.hasAside = r.Lossy != nil && s.hasSetAside(holder.Replica{Chain: c.Chain, ID: r.Lossy.AsideID()})
 	c.chain = chain
 	c.owner = v.Owner(c.Chain)
 	c.deleted = false

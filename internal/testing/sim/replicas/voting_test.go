@@ -38,3 +38,11 @@ func TestPurgeDropsCopyThatMayBeSetAside(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// R10: what a node has set aside expires while its next copy is half filled. That copy must not get the same ID, or
+// the order for the first one would erase it.
+func TestReleasedAsideIDIsNotUsedAgain(t *testing.T) {
+	if err := New(Options{Seed: 1221581167497735724, Voting: true}).Run(); err != nil {
+		t.Error(err)
+	}
+}

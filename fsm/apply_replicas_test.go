@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -337,6 +338,30 @@ func TestAcksChainCreatedAgain(t *testing.T) {
 	r.endPrimary()
 	if is := r.replication(); is.ID == was.Replication.ID || is.Acks != 2 || is.Members != nil || is.Seal <= was.Token {
 		t.Errorf("%+v after %+v", is, was.Replication)
+	}
+}
+
+// S38: a revert to deleted data undoes the deletion, so that a node that returns with that data keeps it.
+func TestRevertOfDatabaseUndoesItsDeletion(t *testing.T) {
+	for _, level := range []int{feature.Revived - 1, feature.Revived} {
+		r := adapterRig(t, level)
+		create := func() string {
+			r.chain("db", withAcks(1, 0), "a")
+			r.do(r.primary("a", "a 0/0"))
+			r.endPrimary()
+			return r.replication().ID
+		}
+		deleted := create()
+		r.do(&DeleteChain{Chain: "db"})
+		create()
+		version := r.m.View().Versions("db")[0]
+		if version.Data != deleted {
+			t.Fatalf("the first version is %+v, want the data %s", version, deleted)
+		}
+		r.do(&RevertChain{"db", version.SHA256})
+		if _, stands := r.m.View().Tombstone("db"); stands != (level < feature.Revived) {
+			t.Errorf("level %d: the deletion stands: %t", level, stands)
+		}
 	}
 }
 

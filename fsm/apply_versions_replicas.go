@@ -208,8 +208,19 @@ func (t *tx) revertDatabase(b *RevertChain) Result {
 		return refusal
 	}
 	t.startExpiries(p)
+	t.undoDeletionOf(b.Chain, all[i].Data)
 	t.switchDatabaseVersion(p, old, all[i], VersionReplaced)
 	return Result{Chain: t.chain(b.Chain)}
+}
+
+// undoDeletionOf forgets the tombstone that covers a database's data, as an undelete does. Otherwise a removed node
+// that returns with this data would erase it as deleted, once the chain has gone on to other data.
+func (t *tx) undoDeletionOf(id placement.ChainID, data string) {
+	_, created := placement.ParseDataID(data)
+	if tomb, deleted := t.tombstones.Get(id); t.level >= feature.Revived && deleted && created <= tomb.Epoch {
+		t.confirmDiscards(id)
+		t.forgetTombstone(id)
+	}
 }
 
 // keepDivergedCopy keeps a database's copy as a version, because it may have writes that were lost in the

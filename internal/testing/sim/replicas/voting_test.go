@@ -46,3 +46,11 @@ func TestReleasedAsideIDIsNotUsedAgain(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// S38: a database is reverted to deleted data and back, and then the only node with that data is removed. When the node
+// returns, the deletion that the revert has undone is no proof.
+func TestRevertUndoesDeletionForReturningNode(t *testing.T) {
+	if err := New(Options{Seed: 2213476257155185742, Voting: true}).Run(); err != nil {
+		t.Error(err)
+	}
+}

@@ -26,9 +26,9 @@ const firstPatienceMin = 80 * time.Millisecond
 // No probe outlives the last request. So callers that always give up within 0.9 s would never see a check end, and
 // would stay with a silent node for ever. After a caller has given up, the next check therefore fits into the time that
 // this caller has waited.
-func (c *Client) shorten(usual time.Duration) time.Duration {
+func (c *Client) shorten(of subject, usual time.Duration) time.Duration {
 	patience := time.Duration(c.patience.Load())
-	if patience == 0 {
+	if !of.hurried || patience == 0 {
 		return usual
 	}
 	return min(usual, patience/4)
@@ -43,12 +43,19 @@ const (
 	healthy
 )
 
-// subject is the node in doubt. A client with several addresses sets only at. Other clients set the rest.
+// subject is the node in doubt. A client with several addresses sets at and hurried. Other clients set the rest.
 type subject struct {
 	at       int
+	hurried  bool   // see Client.shorten
 	peer     string // "ip:port"
 	balanced bool   // there is no other peer
 	leaves   int    // see call.leaves
+}
+
+// subjectOf returns the subject for the first check of a request that begins now. A request that is sent once is never
+// hurried, because it fails if it leaves its node.
+func (c *Client) subjectOf(k *call, at int) subject {
+	return subject{at: at, hurried: !k.once && c.patience.Load() != 0}
 }
 
 // check is one comparison of a node with the others. Concurrent requests to that node share it.
@@ -125,7 +132,7 @@ func (c *Client) probes(ctx context.Context, of subject) (probes []func() health
 // because all nodes may be slow or far away: a node is silent if it takes twice as long as another one.
 func (c *Client) compare(ctx context.Context, of subject, probes []func() health) []health {
 	at := of.at
-	grace := c.shorten(graceMin)
+	grace := c.shorten(of, graceMin)
 	if of.balanced {
 		grace = graceBalanced
 	}
@@ -138,7 +145,7 @@ func (c *Client) compare(ctx context.Context, of subject, probes []func() health
 	go ask(at)
 	nodes := make([]health, len(probes))
 	begin := time.Now()
-	start := c.shorten(headStart)
+	start := c.shorten(of, headStart)
 	others := time.After(start)
 	var end <-chan time.Time
 	for nodes[at] != healthy {

@@ -118,6 +118,9 @@ type attempt func(ctx context.Context, at int) error
 // nothing about the node. Neither does a deadline that ends while the node may still wait, as it does in a watch.
 // In both cases, the next request checks the node sooner; see [Client.shorten].
 func (c *Client) tryOne(ctx context.Context, k *call, at int, try attempt) error {
+	if ctx.Err() != nil { // the caller has not waited for the node at all
+		return try(ctx, at)
+	}
 	began := time.Now()
 	isHurried := c.patience.Load() != 0
 	err := try(ctx, at)
@@ -192,7 +195,7 @@ func ended(ctx context.Context, last error) error {
 func (c *Client) send(ctx context.Context, at int, k *call, body io.Reader, size int64) (*http.Response, error) {
 	k.at = at
 	if k.steady && c.checks != nil && len(c.addrs) > 1 {
-		nodes := c.check(ctx, subject{at: at}, quietCall)
+		nodes := c.check(ctx, c.subjectOf(k, at), quietCall)
 		if better := k.better(nodes, at); better != at {
 			return nil, &unanswered{c.leave(at, better, nodes[at])}
 		}

@@ -10,8 +10,8 @@
 // is silent or knows no leader, and another one is in better health, a call goes there after about
 // a second, and a stream within five. A node that is only slow keeps its requests. An address also
 // loses its preference if its answer is overdue at the caller's deadline, but not if the caller
-// cancels. The next call then probes sooner, so that callers who always cancel early leave a silent
-// node too.
+// cancels. The next call then probes sooner and waits less for the answer, so that callers who always
+// cancel early leave a silent node too.
 //
 // One address may stand for several nodes. If it is a name with several IP addresses, a call leaves
 // a failed node after about two seconds. Behind a TCP balancer, it leaves within about five if some

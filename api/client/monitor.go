@@ -45,8 +45,9 @@ func (c *Client) monitor(ctx context.Context, at int, k *call) (context.Context,
 		return ctx, m
 	}
 	checking, stop := context.WithCancel(ctx)
-	quiet := c.shorten(quietCall)
-	timer := time.AfterFunc(quiet, func() { m.run(checking, c, at, k) }) // most requests need no goroutine
+	of := c.subjectOf(k, at)
+	quiet := c.shorten(of, quietCall)
+	timer := time.AfterFunc(quiet, func() { m.run(checking, c, of, k) }) // most requests need no goroutine
 	m.stop = func() {
 		timer.Stop()
 		stop()
@@ -55,11 +56,12 @@ func (c *Client) monitor(ctx context.Context, at int, k *call) (context.Context,
 }
 
 // run checks the node while the request makes no progress, until ctx ends or it has ended the request.
-func (m *monitor) run(ctx context.Context, c *Client, at int, k *call) {
+func (m *monitor) run(ctx context.Context, c *Client, of subject, k *call) {
 	if len(c.addrs) == 1 {
 		m.runShared(ctx, c, k)
 		return
 	}
+	at := of.at
 	usual := quietCall
 	if k.follows {
 		usual = quietStream
@@ -70,7 +72,8 @@ func (m *monitor) run(ctx context.Context, c *Client, at int, k *call) {
 		idle := time.Since(m.begin) - time.Duration(progress)
 		wait := quiet - idle
 		if progress == 0 || wait <= 0 {
-			nodes := c.check(ctx, subject{at: at}, quiet/2)
+			nodes := c.check(ctx, of, quiet/2)
+			of.hurried = false // later checks take the usual time
 			better := k.better(nodes, at)
 			switch {
 			case better == at || m.progress.Load() != progress:

@@ -344,6 +344,45 @@ func TestCancelOfManyCallsKeepsNode(t *testing.T) {
 	})
 }
 
+// Calls whose context had ended before they began say nothing about how long callers wait.
+func TestEndedContextKeepsNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, c := newWard(t, ailing{latency: 100 * time.Millisecond, work: time.Second}, ailing{})
+		ended, cancel := context.WithCancel(t.Context())
+		cancel()
+		for range 3 {
+			_ = thaw(ended, c)
+		}
+
+		if err := thaw(t.Context(), c); err != nil || c.first.Load() != 0 {
+			t.Errorf("the next call ends at address %d with error %v, want the first address", c.first.Load(), err)
+		}
+	})
+}
+
+// A sync is sent once, so it fails if it leaves its node. It gives the node the usual time, whatever other callers do.
+func TestCancelsDoNotHurrySync(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, c := newWard(t, ailing{latency: 100 * time.Millisecond, work: time.Second}, ailing{})
+		cancelCall(c, time.Millisecond)
+		if _, err := c.Sync(t.Context(), "pool", api.SyncRequest{}); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// A call that is under way gives its node the usual time, although another caller gives up meanwhile.
+func TestCancelDoesNotHurryEarlierCall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, c := newWard(t, ailing{latency: 100 * time.Millisecond, work: time.Second}, ailing{})
+		time.AfterFunc(10*time.Millisecond, func() { cancelCall(c, time.Millisecond) })
+		if err := thaw(t.Context(), c); err != nil {
+			t.Fatal(err)
+		}
+		w.want(t, "aa")
+	})
+}
+
 // One canceled call shortens only the next check. Later checks give the node the usual time to answer a probe.
 func TestCancelShortensOneCheck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -365,6 +365,34 @@ func TestRevertOfDatabaseUndoesItsDeletion(t *testing.T) {
 	}
 }
 
+// S38: the adoption of data that a deletion covers undoes that deletion too. Newer data leaves it standing.
+func TestAdoptionOfDatabaseUndoesItsDeletion(t *testing.T) {
+	for _, tc := range []struct {
+		level  int
+		data   string
+		stands bool
+	}{
+		{feature.Revived, "other-1", false},
+		{feature.Revived, "other-1000000", true},
+		{feature.Revived - 1, "other-1", true},
+	} {
+		r := adapterRig(t, tc.level)
+		r.chain("db", withAcks(1, 0), "a")
+		r.do(r.primary("a", "a 0/0"))
+		r.endPrimary()
+		r.do(&PurgeChain{Chain: "db"})
+		r.inventory("b", orphanData("db", tc.data))
+
+		r.do(NewPutChain("db", withAcks(1, 0)))
+		if got := r.replication().ID; got != tc.data {
+			t.Fatalf("%+v: the new database has the data %s", tc, got)
+		}
+		if _, stands := r.m.View().Tombstone("db"); stands != tc.stands {
+			t.Errorf("%+v: the deletion stands: %t", tc, stands)
+		}
+	}
+}
+
 // Members may have data although no holder is left. The primary then goes on, and the chain gets new holders,
 // whose moves wait without a deadline or a budget while it is vacant.
 func TestMembersWithoutHolders(t *testing.T) {

@@ -150,6 +150,7 @@ func (t *tx) adoptDatabaseVersion(c *placement.Chain, v Version) {
 	t.owners.set(c.ID, &next)
 
 	t.removeUnlistedByDataID(c.ID, v.Data)
+	t.undoDeletionOf(c.ID, v.Data)
 	c.Holders = nil
 	c.Moves = nil
 	t.setForeignNodes(c)
@@ -208,12 +209,11 @@ func (t *tx) revertDatabase(b *RevertChain) Result {
 		return refusal
 	}
 	t.startExpiries(p)
-	t.undoDeletionOf(b.Chain, all[i].Data)
 	t.switchDatabaseVersion(p, old, all[i], VersionReplaced)
 	return Result{Chain: t.chain(b.Chain)}
 }
 
-// undoDeletionOf forgets the tombstone that covers a database's data, as an undelete does. Otherwise a removed node
+// undoDeletionOf forgets the tombstone that covers data which is in use again. Otherwise a removed node
 // that returns with this data would erase it as deleted, once the chain has gone on to other data.
 func (t *tx) undoDeletionOf(id placement.ChainID, data string) {
 	_, created := placement.ParseDataID(data)

@@ -301,7 +301,8 @@ func cancelCall(c *Client, after time.Duration) {
 	_ = thaw(ctx, c)
 }
 
-// Callers that always give up within milliseconds get away from a silent node too, by their third call.
+// Callers that always give up within milliseconds get away from a silent node too. They do so by their third call if
+// another node answers a probe at once.
 func TestVeryImpatientCallers(t *testing.T) {
 	for _, tc := range []struct {
 		name  string

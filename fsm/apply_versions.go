@@ -81,6 +81,10 @@ func (s *state) contentAsVersion(c *placement.Chain, why VersionState) Version {
 	// With no known copy to pull from, a pulling holder can only be looking on its own disk. It may find the
 	// content there, so the version lists that holder too.
 	noCopyKnown := len(v.Copies) == 0 && why == VersionDeleted
+	if s.level >= feature.Unadopted {
+		adopts := func(h placement.Holder) bool { return s.unlisted.isAdopting(h.Node, c.ID) }
+		noCopyKnown = noCopyKnown && !slices.ContainsFunc(c.Holders, adopts)
+	}
 	for _, h := range c.Holders { // a holder may have adopted a copy without reporting it yet
 		pulls := noCopyKnown && h.Phase == placement.Pulling
 		if s.level >= placement.KeptDataLevel && (pulls || s.unlisted.isAdopting(h.Node, c.ID)) {
@@ -213,6 +217,12 @@ func (t *tx) undeleteChain(b *UndeleteChain) Result {
 	}
 	p := t.versions.cloneOf(b.Chain)
 	i := p.lastDeletedIndex()
+	var orphans []UnlistedCopy
+	var isGone bool
+	if i >= 0 && p.versions[i].SHA256 != "" && len(p.versions[i].Copies) == 0 {
+		orphans = t.orphansWithContent(b.Chain, p.versions[i].SHA256)
+		isGone = len(orphans) == 0
+	}
 	switch {
 	case t.chain(b.Chain) != nil && i >= 0 && t.level >= placement.KeptDataLevel &&
 		(t.chain(b.Chain).Spec.Acks == nil) != (p.versions[i].Spec.Acks == nil):
@@ -233,11 +243,11 @@ func (t *tx) undeleteChain(b *UndeleteChain) Result {
 			"or was deleted more than delete_grace (%v) ago", b.Chain, t.config.DeleteGrace)
 	case i < 0:
 		return refuse(placement.UnknownChain, "nothing is kept of a chain %s: it never existed, was purged, or was deleted more than delete_grace (%v) ago", b.Chain, t.config.DeleteGrace)
-	case t.level >= feature.Steady && p.versions[i].SHA256 != "" && len(p.versions[i].Copies) == 0 &&
+	case t.level >= feature.Steady && isGone &&
 		slices.ContainsFunc(p.versions, func(v Version) bool { return len(v.Copies) > 0 }):
 		return refuse(placement.LastCopy, "no node has the content with which chain %s was deleted, but there are "+
 			"others; create the chain, and then see: holdfast chain versions %[1]s", b.Chain)
-	case p.versions[i].SHA256 != "" && len(p.versions[i].Copies) == 0:
+	case isGone:
 		return refuse(placement.LastCopy, "no copy of the deleted chain %s is left: they gave way to other data, or their nodes were removed", b.Chain)
 	}
 	if r := t.mayCreateChain(b.Chain, p.versions[i].Spec); !r.OK() {
@@ -257,7 +267,11 @@ func (t *tx) undeleteChain(b *UndeleteChain) Result {
 		t.adoptDatabaseVersion(c, v)
 	} else if v.SHA256 != "" {
 		t.keepUnlistedAsVersions(p, v.SHA256)
-		t.adoptVersion(c, v)
+		if len(orphans) > 0 {
+			t.adoptCopies(c, orphans)
+		} else {
+			t.adoptVersion(c, v)
+		}
 	}
 	if v.SHA256 != "" || len(p.lostRanges) > 0 { // copies on returning nodes must no longer count as deleted
 		t.confirmDiscards(c.ID)
@@ -267,6 +281,18 @@ func (t *tx) undeleteChain(b *UndeleteChain) Result {
 	t.putChain(c)
 	t.putVersionHistory(p)
 	return Result{Created: true, Chain: t.chain(c.ID)}
+}
+
+// orphansWithContent returns the orphans that have a deleted chain's content, at most one per node. A copy remains an
+// orphan if the chain is deleted before its node has adopted it.
+func (t *tx) orphansWithContent(id placement.ChainID, hash string) []UnlistedCopy {
+	if t.level < feature.Unadopted {
+		return nil
+	}
+	orphans := slices.DeleteFunc(t.unlisted.usableCopies(id, t.tombstones), func(s UnlistedCopy) bool {
+		return !s.Foreign || s.SHA256 != hash
+	})
+	return slices.CompactFunc(orphans, func(a, b UnlistedCopy) bool { return a.Node == b.Node })
 }
 
 // confirmDiscards makes sure that runners still delete a deleted chain's copies after an undelete has

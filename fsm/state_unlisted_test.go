@@ -114,3 +114,38 @@ func TestS1WriteDuringAdoption(t *testing.T) {
 		}
 	}
 }
+
+// S29: a chain is deleted before its node has adopted the existing copy, which therefore remains an orphan. An undelete
+// takes that copy. Without it the undelete is refused, although another node was waiting to pull it.
+func TestS29DeletionDuringAdoption(t *testing.T) {
+	existing := foreignFile(1)
+	deleted := func(t *testing.T) *rig {
+		r := newRig(t, "a", "b")
+		r.emptyReady("a", "b")
+		r.do(NewPutChain("x", spec(1)))
+		r.do(r.assign("x", "a"))
+		r.do(r.stored("x", 2, "a"))
+		r.report("b", true, existing)
+		r.do(&RevertChain{Chain: "x", SHA256: existing.SHA256})
+		r.do(&DeleteChain{Chain: "x"})
+		r.report("b", true, existing, foreignFile(3))
+		return r
+	}
+	t.Run("kept", func(t *testing.T) {
+		r := deleted(t)
+		r.do(&UndeleteChain{Chain: "x"})
+		if r.is("x").SHA256() != existing.SHA256 || !r.m.View().Adopts("b", "x") {
+			t.Errorf("the chain does not adopt the copy on b: %+v", r.is("x"))
+		}
+	})
+	t.Run("purged", func(t *testing.T) {
+		r := deleted(t)
+		r.do(&PurgeOrphan{Node: "b", Chain: "x"})
+		r.refuses(placement.LastCopy, &UndeleteChain{Chain: "x"})
+	})
+	t.Run("only another content is left", func(t *testing.T) {
+		r := deleted(t)
+		r.report("b", true, foreignFile(3))
+		r.refuses(placement.LastCopy, &UndeleteChain{Chain: "x"})
+	})
+}

@@ -423,3 +423,27 @@ func TestS30GoesForwardToAFirstWrite(t *testing.T) {
 	d.list("a", "b", "c", "d")
 	d.wantVersions("2 1:replaced")
 }
+
+// S30: a chain is created again after a recovery, and gets the newest content that the nodes list. A purged copy does
+// not count, because its node is about to delete it.
+func TestS30DoesNotGoForwardToDiscardedCopy(t *testing.T) {
+	for _, isPurged := range []bool{false, true} {
+		d := newDisks(t, Level)
+		d.do(d.upload(2, "a", "b"))
+		d.recoverFrom(beforeX(t))
+		d.list("c", "d")
+		want := sha(2)
+		if isPurged {
+			d.list("a", "b")
+			d.do(&PurgeOrphan{Node: "a", Chain: "x"})
+			d.do(&PurgeOrphan{Node: "b", Chain: "x"})
+			want = sha(1)
+		}
+		d.do(NewPutChain("x", spec(3)))
+
+		d.list("a", "b")
+		if got := d.is("x").SHA256(); got != want {
+			t.Errorf("the newer copy was purged: %t; the chain has %s, want %s", isPurged, got, want)
+		}
+	}
+}

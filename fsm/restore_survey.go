@@ -367,6 +367,11 @@ func (t *tx) isRecoveryCandidate(
 	if p.searchSince != 0 {
 		return true
 	}
+	// The node may delete a discarded copy at any time. But in its first inventory after a loss of entries,
+	// that verdict may be outdated.
+	if t.level >= feature.Discarded && n.Surveyed >= t.versions.Lost && t.hasVerdict(n.ID, item, CopyDiscard) {
+		return false
+	}
 	at := t.rankCopy(p, c, n, item)
 	g, open := t.rollForwardRange(p, c)
 	return item.SHA256 != c.SHA256() && (open && g.contains(n, at) || p.inLostRange(n, at))

@@ -73,6 +73,7 @@ const (
 	Relisted  = 15 // a node lists its copies again if other content cancels its adoption
 	Revived   = 15 // using a deleted database's data again undoes that deletion
 	Unadopted = 15 // an undelete takes the orphans that its chain had not finished adopting
+	Discarded = 15 // a chain does not go forward to a copy that its node is deleting
 
 	MajorityZone = 15 // the state says which zone had most of the votes before a voter stopped
 	ForeignNodes = 15 // every change of a foreign or doubted copy updates its chain's list of such nodes

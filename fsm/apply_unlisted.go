@@ -146,11 +146,16 @@ func (s UnlistedCopy) isOnlyInRunner(v *placement.View, c *placement.Chain) bool
 
 // countsAsCurrent reports whether the copy counts as having the chain's current content. A copy without a
 // hash counts only if the chain is adopting it, or if this cluster made it after the content was set and after
-// any abandoned first copy. The epoch of a doubted copy does not show the latter; see mayDifferFromHolders.
+// any abandoned first copy.
 func (s UnlistedCopy) countsAsCurrent(c *placement.Chain, verdict CopyVerdict) bool {
-	abandoned := !s.Doubted && s.Epoch <= c.AbandonedEpoch && c.AbandonedEpoch != 0
-	later := !s.Foreign && !abandoned && (c.Content == nil || placement.Revision(s.Epoch) > c.Content.Version)
+	later := !s.Foreign && !s.isAbandoned(c) && (c.Content == nil || placement.Revision(s.Epoch) > c.Content.Version)
 	return s.SHA256 == c.SHA256() && (verdict == CopyAdopt || s.SHA256 != "" || later)
+}
+
+// isAbandoned reports whether the copy's epoch shows that it is a first copy that was called off. For a doubted copy,
+// see mayDifferFromHolders.
+func (s UnlistedCopy) isAbandoned(c *placement.Chain) bool {
+	return c.AbandonedEpoch != 0 && !s.isForeignOrDoubted() && s.Epoch <= c.AbandonedEpoch
 }
 
 // mayKeepCopyOn reports whether the scheduler would leave a copy of the chain on the node. Adoption checks

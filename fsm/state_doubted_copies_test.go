@@ -574,6 +574,32 @@ func TestS1AbandonedFirstCopy(t *testing.T) {
 	}
 }
 
+// A chain adopts a first copy that was called off, so that copy is the chain's data. It still is after the state has
+// forgotten the adoption. An earlier first copy stays abandoned.
+func TestS1AdoptedFirstCopyIsNotAbandoned(t *testing.T) {
+	r := newRig(t, "a", "b")
+	r.do(NewPutChain("x", spec(2)))
+	first := map[placement.NodeID]placement.ReportItem{}
+	for _, node := range []placement.NodeID{"a", "b"} {
+		r.do(r.assign("x", node))
+		first[node] = placement.ReportItem{Chain: "x", Epoch: r.holder("x", node).Epoch, Phase: placement.ReportReady}
+		r.loses(node)
+	}
+	r.observe("b", placement.NodeAlive)
+	r.report("b", true, first["b"])
+	r.report("b", true) // one inventory misses the copy
+	r.loses("b")
+
+	r.observe("a", placement.NodeAlive)
+	if got := answerFor(r.report("a", true, first["a"]), "x"); got != CopyWait {
+		t.Errorf("the copy that was never adopted has the verdict %q, want %q", got, CopyWait)
+	}
+	r.observe("b", placement.NodeAlive)
+	if got := answerFor(r.report("b", true, first["b"]), "x"); got != CopyAdopt {
+		t.Errorf("the adopted copy has the verdict %q, want %q", got, CopyAdopt)
+	}
+}
+
 // A recovery forgets a runner's first copy, so the chain begins again on another node. When that one is away, the
 // forgotten copy must not take its place.
 func TestS38NoReplicaWithoutAHash(t *testing.T) {

@@ -367,10 +367,8 @@ func (t *tx) isRecoveryCandidate(
 	if p.searchSince != 0 {
 		return true
 	}
-	// The node may delete a discarded copy at any time. But in its first inventory after a loss of entries,
-	// that verdict may be outdated.
-	if t.level >= feature.Discarded && n.Surveyed >= t.versions.Lost && t.hasVerdict(n.ID, item, CopyDiscard) {
-		return false
+	if t.level >= feature.Discarded && t.hasVerdict(n.ID, item, CopyDiscard) {
+		return false // the node may delete the copy at any time
 	}
 	at := t.rankCopy(p, c, n, item)
 	g, open := t.rollForwardRange(p, c)

@@ -172,8 +172,9 @@ func (t *tx) adoptCopies(c *placement.Chain, copies []UnlistedCopy) {
 	if s := copies[0]; s.SHA256 != "" || s.Foreign && (s.SizeBytes > 0 || s.Epoch == 0) {
 		c.Content = &placement.Content{Version: t.nextRevision(), SHA256: s.SHA256, Size: s.SizeBytes}
 	}
-	if s := copies[0]; s.isAbandoned(c) && s.Epoch == c.AbandonedEpoch {
-		c.AbandonedEpoch-- // this copy is the chain's data after all, but earlier first copies are not
+	c.AdoptedEpoch = 0
+	if copies[0].isAbandoned(c) {
+		c.AdoptedEpoch = copies[0].Epoch
 	}
 	for _, h := range slices.Clone(c.Holders) {
 		if m := moveTo(c, h.Node, h.Epoch); h.Phase == placement.Pulling && m != nil { // it pulls the old content

@@ -574,30 +574,61 @@ func TestS1AbandonedFirstCopy(t *testing.T) {
 	}
 }
 
-// A chain adopts a first copy that was called off, so that copy is the chain's data. It still is after the state has
-// forgotten the adoption. An earlier first copy stays abandoned.
-func TestS1AdoptedFirstCopyIsNotAbandoned(t *testing.T) {
-	r := newRig(t, "a", "b")
+// callOffFirstCopies creates the chain x, whose first copies on a and then on b are called off. It returns these copies.
+func (r *rig) callOffFirstCopies() map[placement.NodeID]placement.ReportItem {
+	r.Helper()
 	r.do(NewPutChain("x", spec(2)))
 	first := map[placement.NodeID]placement.ReportItem{}
 	for _, node := range []placement.NodeID{"a", "b"} {
+		r.report(node, true)
 		r.do(r.assign("x", node))
 		first[node] = placement.ReportItem{Chain: "x", Epoch: r.holder("x", node).Epoch, Phase: placement.ReportReady}
 		r.loses(node)
 	}
-	r.observe("b", placement.NodeAlive)
-	r.report("b", true, first["b"])
-	r.report("b", true) // one inventory misses the copy
-	r.loses("b")
+	return first
+}
 
-	r.observe("a", placement.NodeAlive)
-	if got := answerFor(r.report("a", true, first["a"]), "x"); got != CopyWait {
-		t.Errorf("the copy that was never adopted has the verdict %q, want %q", got, CopyWait)
+// wantVerdictOnReturn brings a node back with one copy, and checks the verdict on it.
+func (r *rig) wantVerdictOnReturn(node placement.NodeID, item placement.ReportItem, want CopyVerdict) {
+	r.Helper()
+	r.observe(node, placement.NodeAlive)
+	if got := answerFor(r.report(node, true, item), item.Chain); got != want {
+		r.Errorf("the copy on node %s has the verdict %q, want %q", node, got, want)
 	}
-	r.observe("b", placement.NodeAlive)
-	if got := answerFor(r.report("b", true, first["b"]), "x"); got != CopyAdopt {
-		t.Errorf("the adopted copy has the verdict %q, want %q", got, CopyAdopt)
+}
+
+// A chain adopts a first copy that was called off, so that copy is the chain's data. It still is after the state has
+// forgotten the adoption. The other first copy stays abandoned, whether it is earlier or later.
+func TestS1AdoptedFirstCopyIsNotAbandoned(t *testing.T) {
+	for adopted, other := range map[placement.NodeID]placement.NodeID{"a": "b", "b": "a"} {
+		r := newRig(t, "a", "b")
+		first := r.callOffFirstCopies()
+		r.wantVerdictOnReturn(adopted, first[adopted], CopyAdopt)
+		r.report(adopted, true) // one inventory misses the copy
+		r.loses(adopted)
+		if err := r.m.Restore(bytes.NewReader(r.bytes())); err != nil {
+			t.Fatal(err)
+		}
+
+		r.wantVerdictOnReturn(other, first[other], CopyWait)
+		r.wantVerdictOnReturn(adopted, first[adopted], CopyAdopt)
 	}
+}
+
+// A node is lost while it adopts its first copy, and an operator chooses the other one. The former is abandoned again.
+func TestS1FirstCopyThatIsPassedOver(t *testing.T) {
+	r := newRig(t, "a", "b")
+	first := r.callOffFirstCopies()
+	r.wantVerdictOnReturn("b", first["b"], CopyAdopt)
+	r.report("b", true)
+	r.loses("b")
+	r.wantVerdictOnReturn("a", first["a"], CopyWait)
+	choice := NewPutChain("x", spec(2))
+	choice.From = "a"
+	r.do(choice)
+	r.ready("x", "a")
+
+	r.wantVerdictOnReturn("b", first["b"], CopyWait)
 }
 
 // A recovery forgets a runner's first copy, so the chain begins again on another node. When that one is away, the

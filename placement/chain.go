@@ -141,9 +141,12 @@ type Chain struct {
 	LastDecision   Revision    // revision of its last decision record, 0 = none
 	EverReady      bool        // a copy was once ready, so new copies must not start empty (docs/internals/rules.md#s1)
 
-	// AbandonedEpoch is the epoch up to which first copies in runners were called off, or 0. A runner may have made
-	// such a copy all the same, and it has none of the chain's later data. Since feature level 15.
+	// AbandonedEpoch is the epoch of the last first copy in a runner that was called off, or 0. The runner may have
+	// made that copy all the same, and it has none of the chain's later data. Since feature level 15.
 	AbandonedEpoch Epoch
+
+	// AdoptedEpoch is the epoch of such a copy that the chain has adopted after all, or 0. Since feature level 15.
+	AdoptedEpoch Epoch
 
 	// AwaitsContent says that a client is about to write new content while copies are
 	// missing. Holders are then assigned without a source, and wait for the client's bytes.

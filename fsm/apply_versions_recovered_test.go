@@ -447,3 +447,36 @@ func TestS30DoesNotGoForwardToDiscardedCopy(t *testing.T) {
 		}
 	}
 }
+
+// S30: d is to discard write 2 as replaced, but goes away first. Write 3 is lost, and an operator reverts to write 1
+// instead of waiting for d. Write 2 is the newest that is left.
+func TestS30KeepsDiscardedCopyThatIsTheNewestLeft(t *testing.T) {
+	d := &disks{newRig(t, "a", "b", "c", "d"), map[placement.NodeID][]placement.ReportItem{}}
+	d.emptyReady("a", "b", "c", "d")
+	d.list("a", "b", "c", "d")
+	d.chain("x", spec(1), "a")
+	copyOf := func(write int) []placement.ReportItem {
+		d.do(d.upload(write, "a"))
+		c := d.is("x").Content
+		return []placement.ReportItem{{
+			Chain: "x", Epoch: d.holder("x", "a").Epoch, Phase: placement.ReportReady,
+			SHA256: c.SHA256, SizeBytes: c.Size, Version: c.Version,
+		}}
+	}
+	d.held["c"] = copyOf(1)
+	d.held["d"] = copyOf(2)
+	copyOf(3)
+	if got := answerFor(d.report("d", true, d.held["d"]...), "x"); got != CopyDiscard {
+		t.Fatalf("the replaced copy has the verdict %q", got)
+	}
+	d.observe("d", placement.NodeDead)
+	d.burn("a")
+	d.list("b", "c")
+	d.wantVersions("lost[d] 1:found")
+	d.do(&RevertChain{Chain: "x", SHA256: sha(1)})
+	d.ready("x", "c")
+
+	d.observe("d", placement.NodeAlive)
+	d.list("d")
+	d.wantKept("d", 2)
+}

@@ -367,12 +367,13 @@ func (t *tx) isRecoveryCandidate(
 	if p.searchSince != 0 {
 		return true
 	}
-	if t.level >= feature.Discarded && t.hasVerdict(n.ID, item, CopyDiscard) {
-		return false // the node may delete the copy at any time
-	}
 	at := t.rankCopy(p, c, n, item)
 	g, open := t.rollForwardRange(p, c)
-	return item.SHA256 != c.SHA256() && (open && g.contains(n, at) || p.inLostRange(n, at))
+	isAhead := open && g.contains(n, at)
+	if t.level >= feature.Discarded && isAhead && t.hasVerdict(n.ID, item, CopyDiscard) {
+		return false // the chain must not go forward to a copy that the node may delete at any time
+	}
+	return item.SHA256 != c.SHA256() && (isAhead || p.inLostRange(n, at))
 }
 
 // keepFoundCopy keeps a copy that a recovery has found. The argument all lists the chain's copies on the same

@@ -82,7 +82,7 @@ func (s *state) contentAsVersion(c *placement.Chain, why VersionState) Version {
 	// content there, so the version lists that holder too.
 	noCopyKnown := len(v.Copies) == 0 && why == VersionDeleted
 	if s.level >= feature.Unadopted {
-		adopts := func(h placement.Holder) bool { return s.unlisted.isAdopting(h.Node, c.ID) }
+		adopts := func(h placement.Holder) bool { return s.keepsVersions(h.Node) && s.unlisted.isAdopting(h.Node, c.ID) }
 		noCopyKnown = noCopyKnown && !slices.ContainsFunc(c.Holders, adopts)
 	}
 	for _, h := range c.Holders { // a holder may have adopted a copy without reporting it yet

@@ -149,3 +149,31 @@ func TestS29DeletionDuringAdoption(t *testing.T) {
 		r.refuses(placement.LastCopy, &UndeleteChain{Chain: "x"})
 	})
 }
+
+// S29: the built-in store s has pulled the content from a runner, but not yet reported it. That runner is lost, another
+// one adopts its own copy, and the chain is deleted.
+func TestS29DeletionWhileRunnerAdopts(t *testing.T) {
+	r := newRig(t, "r1", "r2", "s")
+	r.emptyReady("s")
+	r.report("s", true)
+	r.report("r1", true, foreignFile(1))
+	r.do(NewPutChain("x", spec(2)))
+	r.ready("x", "r1")
+	r.do(r.assign("x", "s"))
+	pulled := fileOf(1, r.holder("x", "s").Epoch, 0)
+	r.observe("r1", placement.NodeDead)
+	r.report("r2", true, foreignFile(1))
+	if !r.m.View().Adopts("r2", "x") || r.is("x").Holder("s") == nil {
+		t.Fatalf("the holders are %+v", r.is("x").Holders)
+	}
+	r.do(&DeleteChain{Chain: "x"})
+	r.report("r2", true) // it had finished the adoption, and has deleted the copy
+	r.report("s", true, pulled)
+	if orders := r.m.View().Tasks("s").Discard; len(orders) > 0 {
+		t.Errorf("s is to discard %+v", orders)
+	}
+	r.do(&UndeleteChain{Chain: "x"})
+	if got := r.is("x").SHA256(); got != sha(1) {
+		t.Errorf("the undeleted chain has the content %q", got)
+	}
+}

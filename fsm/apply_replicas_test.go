@@ -451,3 +451,27 @@ func TestGoldenReplicationSnapshot(t *testing.T) {
 		}
 	}
 }
+
+// A runner has yet to discard the copy of a purged chain when a database with the same id removes the tombstone. That
+// database leaves no tombstone of its own. A third chain must not adopt the purged copy.
+func TestUndoneDeletionKeepsDiscards(t *testing.T) {
+	r := adapterRig(t, Level)
+	r.report("plain", true)
+	r.chain("db", spec(1), "plain")
+	purged := placement.ReportItem{Chain: "db", Epoch: r.holder("db", "plain").Epoch, Phase: placement.ReportReady}
+	r.do(&PurgeChain{Chain: "db"})
+	r.inventory("b", orphanData("db", "other-1"))
+	r.do(NewPutChain("db", withAcks(1, 0)))
+	if _, stands := r.m.View().Tombstone("db"); stands {
+		t.Fatal("the deletion stands")
+	}
+
+	r.start("old", "disk-old", "run-1")
+	r.report("old", true, placement.ReportItem{Chain: "db", Epoch: 3, Phase: placement.ReportReady})
+	r.do(&PurgeChain{Chain: "db"}) // a tombstone would erase the orphan on old
+	r.do(&PurgeOrphan{Node: "old", Chain: "db"})
+	r.do(NewPutChain("db", spec(1)))
+	if got := answerFor(r.report("plain", true, purged), "db"); got != CopyDiscard {
+		t.Errorf("the purged copy has the verdict %q, want %q", got, CopyDiscard)
+	}
+}

@@ -173,8 +173,8 @@ func (t *tx) adoptCopies(c *placement.Chain, copies []UnlistedCopy) {
 		c.Content = &placement.Content{Version: t.nextRevision(), SHA256: s.SHA256, Size: s.SizeBytes}
 	}
 	c.AdoptedEpoch = 0
-	if copies[0].isAbandoned(c) {
-		c.AdoptedEpoch = copies[0].Epoch
+	if s := copies[0]; !s.Foreign && s.Epoch <= c.AbandonedEpoch { // even if doubted: the state may forget the doubt
+		c.AdoptedEpoch = s.Epoch
 	}
 	for _, h := range slices.Clone(c.Holders) {
 		if m := moveTo(c, h.Node, h.Epoch); h.Phase == placement.Pulling && m != nil { // it pulls the old content
@@ -237,6 +237,9 @@ func (t *tx) doubtFirstCopy(id placement.ChainID, h placement.Holder) {
 // noteAbandonedCopy remembers an unfinished first copy that is called off. The chain may begin again elsewhere.
 // Without a hash, only the epoch tells the two copies apart. c must be a writable clone.
 func (t *tx) noteAbandonedCopy(c *placement.Chain, h *placement.Holder) {
+	if slices.ContainsFunc(c.Holders, func(other placement.Holder) bool { return other.Epoch < h.Epoch }) {
+		return // an earlier first copy may still become ready, and must not count as abandoned
+	}
 	if n := t.node(h.Node); t.level >= feature.Abandoned && !c.EverReady && n != nil && n.HasRunner() {
 		c.AbandonedEpoch = max(c.AbandonedEpoch, h.Epoch)
 	}

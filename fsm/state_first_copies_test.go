@@ -1,0 +1,131 @@
+package fsm
+
+import (
+	"bytes"
+	"testing"
+
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// hashlessCopyOn returns the copy of x as the runner on a holder lists it.
+func (r *rig) hashlessCopyOn(node placement.NodeID) placement.ReportItem {
+	return placement.ReportItem{Chain: "x", Epoch: r.holder("x", node).Epoch, Phase: placement.ReportReady}
+}
+
+// A runner makes a first copy, but is lost before it reports that. When it returns, the chain adopts the copy only
+// if it has not begun again on another node.
+func TestS1AbandonedFirstCopy(t *testing.T) {
+	for begunAgain, want := range map[bool]CopyVerdict{false: CopyAdopt, true: CopyWait} {
+		r := newRig(t, "a", "b")
+		r.do(NewPutChain("x", spec(2)))
+		r.do(r.assign("x", "a"))
+		first := r.hashlessCopyOn("a")
+		r.loses("a")
+		if begunAgain {
+			r.chain("x", spec(2), "b")
+		}
+		if err := r.m.Restore(bytes.NewReader(r.bytes())); err != nil {
+			t.Fatal(err)
+		}
+		r.observe("a", placement.NodeAlive)
+		if got := answerFor(r.report("a", true, first), "x"); got != want {
+			t.Errorf("begun again: %v; the first copy has the verdict %q, want %q", begunAgain, got, want)
+		}
+	}
+}
+
+// callOffFirstCopies creates the chain x, whose first copies on a and then on b are called off. It returns these copies.
+func (r *rig) callOffFirstCopies() map[placement.NodeID]placement.ReportItem {
+	r.Helper()
+	r.do(NewPutChain("x", spec(2)))
+	first := map[placement.NodeID]placement.ReportItem{}
+	for _, node := range []placement.NodeID{"a", "b"} {
+		r.report(node, true)
+		r.do(r.assign("x", node))
+		first[node] = r.hashlessCopyOn(node)
+		r.loses(node)
+	}
+	return first
+}
+
+// wantVerdictOnReturn brings a node back with one copy, and checks the verdict on it.
+func (r *rig) wantVerdictOnReturn(node placement.NodeID, item placement.ReportItem, want CopyVerdict) {
+	r.Helper()
+	r.observe(node, placement.NodeAlive)
+	if got := answerFor(r.report(node, true, item), item.Chain); got != want {
+		r.Errorf("the copy on node %s has the verdict %q, want %q", node, got, want)
+	}
+}
+
+// A chain adopts a first copy that was called off, so that copy is the chain's data. It still is after the state has
+// forgotten the adoption. The other first copy stays abandoned, whether it is earlier or later.
+func TestS1AdoptedFirstCopyIsNotAbandoned(t *testing.T) {
+	for adopted, other := range map[placement.NodeID]placement.NodeID{"a": "b", "b": "a"} {
+		r := newRig(t, "a", "b")
+		first := r.callOffFirstCopies()
+		r.wantVerdictOnReturn(adopted, first[adopted], CopyAdopt)
+		r.report(adopted, true) // one inventory misses the copy
+		r.loses(adopted)
+		if err := r.m.Restore(bytes.NewReader(r.bytes())); err != nil {
+			t.Fatal(err)
+		}
+
+		r.wantVerdictOnReturn(other, first[other], CopyWait)
+		r.wantVerdictOnReturn(adopted, first[adopted], CopyAdopt)
+	}
+}
+
+// A node is lost while it adopts its first copy, and an operator chooses the other one. The former is abandoned again.
+func TestS1FirstCopyThatIsPassedOver(t *testing.T) {
+	r := newRig(t, "a", "b")
+	first := r.callOffFirstCopies()
+	r.wantVerdictOnReturn("b", first["b"], CopyAdopt)
+	r.report("b", true)
+	r.loses("b")
+	r.wantVerdictOnReturn("a", first["a"], CopyWait)
+	choice := NewPutChain("x", spec(2))
+	choice.From = "a"
+	r.do(choice)
+	r.ready("x", "a")
+
+	r.wantVerdictOnReturn("b", first["b"], CopyWait)
+}
+
+// After a restore, the first copy that the chain adopts is doubted. The state then forgets doubt and adoption alike.
+func TestS1AdoptedFirstCopyAfterRestore(t *testing.T) {
+	r := newRig(t, "a", "b")
+	r.do(NewPutChain("x", spec(1)))
+	r.do(r.assign("x", "a"))
+	first := r.hashlessCopyOn("a")
+	r.loses("a")
+	r.restore()
+	r.report("b", true)
+	r.wantVerdictOnReturn("a", first, CopyAdopt)
+	r.report("a", true) // one inventory misses the copy
+	r.loses("a")
+
+	r.wantVerdictOnReturn("a", first, CopyAdopt)
+}
+
+// A waiting upload gives a new chain several first copies at once. The last is called off, and the others become
+// ready. They have the chain's data, although their epochs are lower.
+func TestS1ReadyFirstCopyIsNotAbandoned(t *testing.T) {
+	for _, returning := range []placement.NodeID{"a", "b"} {
+		r := newRig(t, "a", "b", "c", "d", "e", "f")
+		r.do(NewPutChain("x", spec(3)))
+		r.do(&AwaitContent{Chain: "x"})
+		for _, node := range []placement.NodeID{"a", "b", "c"} {
+			r.do(r.assign("x", node))
+		}
+		data := r.hashlessCopyOn(returning)
+		r.report("c", false, placement.ReportItem{
+			Chain: "x", Epoch: r.holder("x", "c").Epoch, Phase: placement.ReportFailed, Error: "no room",
+		})
+		r.ready("x", "a")
+		r.ready("x", "b")
+		r.report(returning, true) // one inventory misses the copy
+		r.loses(r.is("x").Holders[0].Node)
+
+		r.wantVerdictOnReturn(returning, data, CopyAdopt)
+	}
+}

@@ -475,3 +475,69 @@ func TestUndoneDeletionKeepsDiscards(t *testing.T) {
 		t.Errorf("the purged copy has the verdict %q, want %q", got, CopyDiscard)
 	}
 }
+
+// createDatabaseOn creates the database db with one copy, which has been its primary. It returns the data ID.
+func (r *rig) createDatabaseOn(node placement.NodeID) string {
+	r.Helper()
+	r.chain("db", withAcks(1, 0), node)
+	r.do(r.primary(node, string(node)+" 0/0"))
+	r.endPrimary()
+	return r.replication().ID
+}
+
+// R9: a recovery loses the entries that deleted a database and created it again. It goes forward to the new data.
+func TestRecoveryGoesForwardToNewDatabase(t *testing.T) {
+	r := adapterRig(t, Level)
+	r.createDatabaseOn("a")
+	saved := r.bytes()
+	r.do(&DeleteChain{Chain: "db"})
+	latest := r.createDatabaseOn("b")
+
+	(&disks{rig: r}).recoverFrom(saved)
+	r.report("b", true, orphanData("db", latest))
+	if got := r.replication().ID; got != latest {
+		t.Errorf("the database has the data %s, want %s", got, latest)
+	}
+}
+
+// R9: a revert to a database's first data removes the tombstone, which also covered its second, deleted data. A removed
+// node returns with the latter. A later recovery must not go forward to it.
+func TestRecoveryDoesNotGoForwardToDeletedDatabase(t *testing.T) {
+	r := adapterRig(t, Level)
+	r.report("plain", true)
+	chosen := r.createDatabaseOn("a")
+	r.do(&DeleteChain{Chain: "db"})
+	deleted := orphanData("db", r.createDatabaseOn("b"))
+	r.observe("b", placement.NodeDead)
+	r.do(&RemoveNode{Node: "b", AllowDataLoss: true})
+	r.do(&DeleteChain{Chain: "db"})
+	r.do(NewPutChain("db", withAcks(1, 0)))
+	for _, v := range r.m.View().Versions("db") {
+		if v.Data == chosen {
+			r.do(&RevertChain{"db", v.SHA256})
+		}
+	}
+	r.inventory("a")
+	grant := r.primary("a", "a 0/0")
+	grant.AllowLoss = true
+	r.do(grant)
+	r.pass(r.m.View().Config.DeleteGrace) // the version with the second data ends
+
+	r.start("b", "disk-b", "run-2")
+	r.capable("b", r.m.View().Node("a").Capabilities)
+	held := []placement.ReportItem{deleted}
+	if tomb, ok := r.m.View().Tombstone("db"); ok && tomb.Epoch >= deleted.Epoch {
+		held = nil // the node erases the copy; see steps.Set.isDeleted
+	}
+	r.report("b", true, held...)
+	if got := r.replication().ID; got != chosen {
+		t.Fatalf("before the recovery, the database has the data %s, want %s", got, chosen)
+	}
+
+	(&disks{rig: r}).recoverFrom(r.bytes())
+	r.inventory("a")
+	r.report("b", true, held...)
+	if got := r.replication().ID; got != chosen {
+		t.Errorf("the database has the data %s, want %s", got, chosen)
+	}
+}

@@ -98,6 +98,9 @@ func (t *tx) shouldSwitchData(c *placement.Chain, r *placement.Replication, data
 	}
 	specRevision := placement.Revision(c.Generation)
 	lineage, created := placement.ParseDataID(data)
+	if t.level >= feature.Revived && placement.Revision(created) < specRevision {
+		return false // lost entries cannot have created data that is older than the spec
+	}
 	byLostEntries := t.versions.Lineage != "" && lineage != "" && strings.HasPrefix(t.versions.Lineage, lineage) &&
 		placement.Revision(created) > specRevision
 	return specRevision < t.versions.Lost && (byLostEntries || createdAfter(data, r.ID, t.level))

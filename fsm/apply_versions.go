@@ -220,7 +220,9 @@ func (t *tx) undeleteChain(b *UndeleteChain) Result {
 	var orphans []UnlistedCopy
 	var isGone bool
 	if i >= 0 && p.versions[i].SHA256 != "" && len(p.versions[i].Copies) == 0 {
-		orphans = t.orphansWithContent(b.Chain, p.versions[i].SHA256)
+		if t.level >= feature.Unadopted {
+			orphans = t.unlisted.orphansWithContent(b.Chain, p.versions[i].SHA256, t.tombstones)
+		}
 		isGone = len(orphans) == 0
 	}
 	switch {
@@ -285,11 +287,8 @@ func (t *tx) undeleteChain(b *UndeleteChain) Result {
 
 // orphansWithContent returns the orphans that have a deleted chain's content, at most one per node. A copy remains an
 // orphan if the chain is deleted before its node has adopted it.
-func (t *tx) orphansWithContent(id placement.ChainID, hash string) []UnlistedCopy {
-	if t.level < feature.Unadopted {
-		return nil
-	}
-	orphans := slices.DeleteFunc(t.unlisted.usableCopies(id, t.tombstones), func(s UnlistedCopy) bool {
+func (u unlistedCopies) orphansWithContent(id placement.ChainID, hash string, deleted tombstones) []UnlistedCopy {
+	orphans := slices.DeleteFunc(u.usableCopies(id, deleted), func(s UnlistedCopy) bool {
 		return !s.Foreign || s.SHA256 != hash
 	})
 	return slices.CompactFunc(orphans, func(a, b UnlistedCopy) bool { return a.Node == b.Node })

@@ -164,8 +164,13 @@ func writtenSince(saved, present *placement.Chain) bool {
 // kept version with the chain's last content, or -1.
 func deletedVersionIndex(saved *placement.Chain, present *View, from restoreKind) int {
 	return slices.IndexFunc(present.versions.of(saved.ID).versions, func(v Version) bool {
-		return from == ownSnapshot && v.State == VersionDeleted && v.Data == "" &&
-			v.Kept >= saved.Revision && len(v.Copies) > 0
+		if from != ownSnapshot || v.State != VersionDeleted || v.Data != "" || v.Kept < saved.Revision {
+			return false
+		}
+		if len(v.Copies) == 0 && v.SHA256 != "" && present.FeatureLevel >= feature.Unadopted {
+			return len(present.unlisted.orphansWithContent(saved.ID, v.SHA256, present.tombstones)) > 0
+		}
+		return len(v.Copies) > 0
 	})
 }
 

@@ -177,3 +177,27 @@ func TestS29DeletionWhileRunnerAdopts(t *testing.T) {
 		t.Errorf("the undeleted chain has the content %q", got)
 	}
 }
+
+// S29: while a is down, a chain is reverted to a foreign copy on b, and deleted before b has adopted it. A restore
+// brings the chain back with its last content, as an undelete does.
+func TestS29RestoreAfterDeletionDuringAdoption(t *testing.T) {
+	existing := foreignFile(1)
+	r := newRig(t, "a", "b")
+	r.emptyReady("a", "b")
+	r.do(NewPutChain("x", spec(1)))
+	r.do(r.assign("x", "a"))
+	r.do(r.stored("x", 2, "a"))
+	saved := r.bytes()
+	r.do(r.stored("x", 3, "a"))
+	r.report("b", true, existing)
+	r.observe("a", placement.NodeDead)
+	r.do(&RevertChain{Chain: "x", SHA256: existing.SHA256})
+	r.do(&DeleteChain{Chain: "x"})
+	r.report("b", true, existing)
+
+	r.restoreFrom(saved)
+	r.report("b", true, existing)
+	if c := r.is("x"); c.SHA256() != existing.SHA256 || !r.m.View().Adopts("b", "x") {
+		t.Errorf("the chain has write %s and the holders %s", c.SHA256()[63:], r.picture("x"))
+	}
+}

@@ -72,7 +72,7 @@ const (
 	LateList  = 15 // a late inventory does not bring back the record of an adopted copy
 	Relisted  = 15 // a node lists its copies again if other content cancels its adoption
 	Revived   = 15 // using a deleted database's data again undoes that deletion
-	Unadopted = 15 // an undelete takes the orphans that its chain had not finished adopting
+	Unadopted = 15 // an undelete or restore takes the orphans that its chain had not finished adopting
 	Discarded = 15 // a chain does not go forward to a copy that its node is deleting
 
 	MajorityZone = 15 // the state says which zone had most of the votes before a voter stopped

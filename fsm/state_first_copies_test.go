@@ -34,7 +34,7 @@ func TestS1AbandonedFirstCopy(t *testing.T) {
 	}
 }
 
-// callOffFirstCopies creates the chain x, whose first copies on a and then on b are called off. It returns these copies.
+// callOffFirstCopies creates the chain x, calls off its first copies on a and then on b, and returns them.
 func (r *rig) callOffFirstCopies() map[placement.NodeID]placement.ReportItem {
 	r.Helper()
 	r.do(NewPutChain("x", spec(2)))

@@ -172,9 +172,9 @@ func (t *tx) adoptCopies(c *placement.Chain, copies []UnlistedCopy) {
 	if s := copies[0]; s.SHA256 != "" || s.Foreign && (s.SizeBytes > 0 || s.Epoch == 0) {
 		c.Content = &placement.Content{Version: t.nextRevision(), SHA256: s.SHA256, Size: s.SizeBytes}
 	}
-	c.AdoptedEpoch = 0
-	if s := copies[0]; !s.Foreign && s.Epoch <= c.AbandonedEpoch { // even if doubted: the state may forget the doubt
-		c.AdoptedEpoch = s.Epoch
+	c.AdoptedNode = ""
+	if s := copies[0]; !s.Foreign && c.AbandonedEpoch != 0 && s.Epoch <= c.AbandonedEpoch {
+		c.AdoptedNode = s.Node // even if the copy is doubted: the state may forget the doubt
 	}
 	for _, h := range slices.Clone(c.Holders) {
 		if m := moveTo(c, h.Node, h.Epoch); h.Phase == placement.Pulling && m != nil { // it pulls the old content

@@ -152,10 +152,10 @@ func (s UnlistedCopy) countsAsCurrent(c *placement.Chain, verdict CopyVerdict) b
 	return s.SHA256 == c.SHA256() && (verdict == CopyAdopt || s.SHA256 != "" || later)
 }
 
-// isAbandoned reports whether the copy's epoch shows that it is a first copy that was called off, and is not the one
-// that the chain has adopted. For a doubted copy, see mayDifferFromHolders.
+// isAbandoned reports whether the copy's epoch shows that it is a first copy that was called off, and is not on the
+// node from which the chain has adopted one. For a doubted copy, see mayDifferFromHolders.
 func (s UnlistedCopy) isAbandoned(c *placement.Chain) bool {
-	return c.AbandonedEpoch != 0 && !s.isForeignOrDoubted() && s.Epoch <= c.AbandonedEpoch && s.Epoch != c.AdoptedEpoch
+	return c.AbandonedEpoch != 0 && !s.isForeignOrDoubted() && s.Epoch <= c.AbandonedEpoch && s.Node != c.AdoptedNode
 }
 
 // mayKeepCopyOn reports whether the scheduler would leave a copy of the chain on the node. Adoption checks

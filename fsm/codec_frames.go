@@ -39,8 +39,8 @@ type rareFieldsRecord struct {
 	PinnedUntil placement.Time    `cbor:"6,keyasint,omitempty"` // since feature level 3
 	Key         string            `cbor:"7,keyasint,omitempty"` // since feature level 10
 
-	AbandonedEpoch placement.Epoch `cbor:"8,keyasint,omitempty"` // since feature level 15
-	AdoptedEpoch   placement.Epoch `cbor:"9,keyasint,omitempty"` // since feature level 15
+	AbandonedEpoch placement.Epoch  `cbor:"8,keyasint,omitempty"` // since feature level 15
+	AdoptedNode    placement.NodeID `cbor:"9,keyasint,omitempty"` // since feature level 15
 }
 
 // Flags of a chain and of a holder in a frame. A holder's flags also contain its phase.
@@ -106,7 +106,7 @@ func (f *frame) add(c *placement.Chain) {
 			convert(c.Backoffs, func(b placement.Backoff) backoffRecord { return backoffRecord(b) }),
 			(*quarantineRecord)(c.Quarantine),
 			convert(c.ReturnBans, func(d placement.ReturnBan) returnBanRecord { return returnBanRecord(d) }),
-			c.PinnedUntil, c.Key, c.AbandonedEpoch, c.AdoptedEpoch,
+			c.PinnedUntil, c.Key, c.AbandonedEpoch, c.AdoptedNode,
 		})
 	}
 	f.IDs = append(f.IDs, c.ID)
@@ -252,7 +252,7 @@ func (f *frameReader) readRareFields(c *placement.Chain) {
 	c.ReturnBans = convert(r.ReturnBans, func(d returnBanRecord) placement.ReturnBan { return placement.ReturnBan(d) })
 	c.PinnedUntil, c.Key = r.PinnedUntil, r.Key
 	c.AbandonedEpoch = r.AbandonedEpoch
-	c.AdoptedEpoch = r.AdoptedEpoch
+	c.AdoptedNode = r.AdoptedNode
 }
 
 // number returns the next number, or 0 after any error.

@@ -129,3 +129,25 @@ func TestS1ReadyFirstCopyIsNotAbandoned(t *testing.T) {
 		r.wantVerdictOnReturn(returning, data, CopyAdopt)
 	}
 }
+
+// Two first copies on one node are called off. The second pull ends while the chain adopts the first copy, and
+// replaces it. The chain has no other copy, so it must adopt the second one.
+func TestS1SecondFirstCopyOnOneNode(t *testing.T) {
+	r := newRig(t, "a")
+	r.do(NewPutChain("x", spec(1)))
+	var copies []placement.ReportItem
+	for range 2 {
+		r.do(r.assign("x", "a"))
+		copies = append(copies, r.hashlessCopyOn("a"))
+		r.pass(r.m.View().Config.MoveDeadline)
+		r.do(r.ends(placement.KindCallOff, "x", placement.ReasonDeadline))
+		r.pass(r.m.View().Config.BackoffFor(2))
+	}
+	r.report("a", true, copies[0])
+	r.report("a", false, placement.ReportItem{
+		Chain: "x", Epoch: r.holder("x", "a").Epoch, Phase: placement.ReportFailed, Error: "no such copy",
+	})
+	r.pass(r.m.View().Config.BackoffFor(3))
+
+	r.wantVerdictOnReturn("a", copies[1], CopyAdopt)
+}

@@ -145,8 +145,8 @@ type Chain struct {
 	// made that copy all the same, and it has none of the chain's later data. Since feature level 15.
 	AbandonedEpoch Epoch
 
-	// AdoptedEpoch is the epoch of such a copy that the chain has adopted after all, or 0. Since feature level 15.
-	AdoptedEpoch Epoch
+	// AdoptedNode is the node whose first copy the chain has adopted after all, or "". Since feature level 15.
+	AdoptedNode NodeID
 
 	// AwaitsContent says that a client is about to write new content while copies are
 	// missing. Holders are then assigned without a source, and wait for the client's bytes.

@@ -42,6 +42,9 @@ func (t *tx) recordOutage(b *RecordOutage) Result {
 	case b.Ended < 0 || (b.Began != 0 && b.Began < b.Ended):
 		return refuse(placement.Invalid, "an outage must begin before it ends, and end in the past")
 	}
+	if t.level >= feature.GiveWay {
+		t.lastOutage = t.now
+	}
 	at := t.nextRevision()
 	if t.entry == nil {
 		return Result{}

@@ -200,6 +200,21 @@ func TestS38InterruptedCopy(t *testing.T) {
 			crash(r)
 		}
 	}
+	outage := func(r *rig) { r.do(&RecordOutage{Node: "b"}) }
+	stopWithoutLeader := func(r *rig) {
+		r.do(&HandOver{"x", "c", placement.YieldLeaving})
+		outage(r)
+		if err := r.m.Restore(bytes.NewReader(r.bytes())); err != nil {
+			t.Fatal(err)
+		}
+		r.pass(r.m.View().LeaseTTL())
+		crash(r)
+	}
+	killedAfterOutage := func(r *rig) {
+		outage(r)
+		r.pass(time.Minute)
+		crashAfter(placement.YieldLeaving)(r)
+	}
 	ends := func(endings ...Ending) func(*rig) {
 		return func(r *rig) {
 			r.releases(endings[0])
@@ -215,7 +230,9 @@ func TestS38InterruptedCopy(t *testing.T) {
 	}{
 		"crash":                 {crash, true},
 		"crash in a hand-over":  {crashAfter(placement.YieldOperator), false},
-		"stop without a leader": {crashAfter(placement.YieldLeaving), true},
+		"stop without a leader": {stopWithoutLeader, true},
+		"killed in a stop":      {crashAfter(placement.YieldLeaving), false},
+		"killed after outage":   {killedAfterOutage, false},
 		"stop during a move":    {ends(EndingStopped), true},
 		"canceled":              {ends(EndingInterrupted, ""), true},
 		"failed, then canceled": {ends(EndingAborted, EndingInterrupted), false},

@@ -63,6 +63,7 @@ type View struct {
 	churn        churnBuckets
 	scoreFlows   []Flow
 	majorityZone *string
+	lastOutage   placement.Time
 	changesSince placement.Revision
 	timersUntil  placement.Time
 	chainMemory  int64

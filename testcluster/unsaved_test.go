@@ -142,3 +142,40 @@ func TestKeptCopyGivesWayToEviction(t *testing.T) {
 		})
 	}
 }
+
+// A node stops, and is asked to yield. The others stop before its service has saved, so no release is committed. That
+// is no failed hand-over, and the copy must not bar its node later.
+func TestStopOfAllNodesIsNoFailedHandOver(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var runners [4]inPlace
+		c := testcluster.Start(t, testcluster.Options{Nodes: 3, Config: func(i int, cfg *agent.Config) {
+			cfg.Runner = &runners[i]
+			cfg.Own = func(ctx context.Context, o holder.Ownership) error {
+				obey(ctx, o)
+				sleep.For(ctx, 2*time.Second)
+				return nil
+			}
+		}})
+		if _, err := c.Client().PutChain(t.Context(), "a", api.Spec{Desired: new(3), Owned: new(true)}); err != nil {
+			t.Fatal(err)
+		}
+		c.Settle()
+		owner := c.WaitOwner("a")
+		others := []int{owner%3 + 1, (owner+1)%3 + 1}
+
+		var stopping sync.WaitGroup
+		stopping.Go(func() { c.Stop(owner) })
+		c.WaitFor("the request to yield", time.Second, func() bool { return c.View(others[0]).Owner("a").Yielding != "" })
+		c.Kill(others[0])
+		c.Kill(others[1])
+		stopping.Wait()
+		c.Restart(others[0])
+		c.Restart(others[1])
+
+		next := c.WaitOwner("a", owner)
+		if h := c.View(next).Chain("a").Holder(c.ID(owner)); !h.Unsaved || !h.Interrupted {
+			t.Errorf("the copy is unsaved: %t, interrupted: %t; want both", h.Unsaved, h.Interrupted)
+		}
+	})
+}

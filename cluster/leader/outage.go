@@ -85,7 +85,8 @@ func (t *leadership) recordOutage(ctx context.Context, heard time.Time) {
 		heard = t.lastLeaderContact(ctx, heard)
 	}
 	if ops := verdict.Outage(t.Node, heard, elected, time.Now()); ops != nil {
-		_, _ = t.propose(ctx, "time without a leader", consensus.Fence{}, ops...) // a failure affects only the history
+		// After a failure, the history lacks the outage, and a copy may be kept for longer than necessary.
+		_, _ = t.propose(ctx, "time without a leader", consensus.Fence{}, ops...)
 	}
 }
 

@@ -19,7 +19,7 @@ func (r *report) unsaved() {
 	f := r.add(api.SeverityWarning, "copies-unsaved",
 		plural.Grouped(u.Copies, "old copy", "old copies")+" may have writes that no other copy has.",
 		"Chain "+u.Chain+" has left "+u.Node+", whose service had not finished a hand-over. "+
-			"The copy there is erased after delete_grace, or when no other node can take a copy that the chain needs.",
+			"The copy there is erased after delete_grace, or earlier if a move or repair has no other suitable target.",
 		"Save what you need from its disk. To list or delete it: holdfast node orphans "+u.Node)
 	f.Chain = api.NullString(u.Chain)
 	f.Nodes = append(f.Nodes, u.Node)

@@ -25,7 +25,6 @@ const (
 	echoEvery    = time.Second
 	echoesMax    = 100              // a second, which makes them rarer in a large cluster
 	confirmAfter = 2 * ExamineEvery // by then, the other nodes have shown whether they are slow, too
-	fewNodes     = 5                // among more, the usual link is the median of enough readings
 	wellAfter    = 30 * time.Second // without a slow reading, before a node no longer counts as slow
 )
 
@@ -116,7 +115,7 @@ func (r *readings) confirmed(kind placement.ConditionKind, why string, now time.
 // Due returns the calls that the leader must begin in this round.
 func (e *Examiner) Due(view *fsm.View) (echoes []Echo, pings []Ping) {
 	every := max(echoEvery, time.Duration(view.Nodes.Len())*time.Second/echoesMax) - ExamineEvery/2
-	if e.unconfirmed || e.needsComparison() {
+	if e.unconfirmed {
 		every /= 4
 	}
 	var doubted []*placement.Node
@@ -131,10 +130,11 @@ func (e *Examiner) Due(view *fsm.View) (echoes []Echo, pings []Ping) {
 		}
 		known[id] = r
 		pings = append(pings, e.pingIfSilent(n, r)...)
-		if r.link.above(linkFloor) > 0 && len(doubted) < 2 {
+		slow := r.link.above(linkFloor)
+		if slow > 0 && len(doubted) < 2 {
 			doubted = append(doubted, n)
 		}
-		if id == e.cfg.Node || r.link.isInDoubt() || e.since(r.asked) >= every {
+		if id == e.cfg.Node || 0 < slow && slow < slowTrips || e.since(r.asked) >= every {
 			request := rpc.EchoRequest{Padding: strings.Repeat(".", rpc.EchoPadding)}
 			echoes = append(echoes, e.ask(n.Instance, r, request)...)
 		}
@@ -147,20 +147,6 @@ func (e *Examiner) Due(view *fsm.View) (echoes []Echo, pings []Ping) {
 		echoes = append(echoes, e.ask(doubted[0].Instance, &e.between, rpc.EchoRequest{Peer: doubted[1].Instance})...)
 	}
 	return append(echoes, e.askCallBacks()...), pings
-}
-
-// needsComparison reports whether a link is in doubt, and there are few to compare it with. These are then asked as
-// often. Otherwise a leader that loses packets may see no loss on them by chance, and blame a healthy node.
-func (e *Examiner) needsComparison() bool {
-	if len(e.nodes) > fewNodes {
-		return false
-	}
-	for _, r := range e.nodes {
-		if r.link.isInDoubt() {
-			return true
-		}
-	}
-	return false
 }
 
 // ask returns an echo, unless one is in progress.
@@ -277,21 +263,11 @@ func (e *Examiner) usualTimes(view *fsm.View) (disk, link time.Duration) {
 			disks = append(disks, r.answer.Disk.Most)
 		}
 		if len(r.link) >= slowTrips {
-			links = append(links, e.worstTrip(r))
+			links = append(links, slices.Max(r.link))
 		}
 		return true
 	})
 	return usual(disks), usual(links)
-}
-
-// worstTrip returns the longest recent round trip to a node. An echo that is still under way counts, too. Otherwise a
-// leader that loses packets would compare one link with the outdated readings of another, and blame a healthy node.
-func (e *Examiner) worstTrip(r *readings) time.Duration {
-	worst := slices.Max(r.link)
-	if r.asking {
-		worst = max(worst, e.since(r.asked))
-	}
-	return worst
 }
 
 func (e *Examiner) inOtherZone(view *fsm.View, n *placement.Node) bool {

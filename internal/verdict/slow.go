@@ -64,12 +64,6 @@ func (l trips) above(limit time.Duration) (count int) {
 	return count
 }
 
-// isInDoubt reports whether some echoes were slow, but too few for a verdict.
-func (l trips) isInDoubt() bool {
-	slow := l.above(linkFloor)
-	return 0 < slow && slow < slowTrips
-}
-
 // limit returns the time above which a round trip is slow. others is the worst of a usual link. Between
 // zones, a steady delay of up to linkFloor is distance, and does not count.
 func (l trips) limit(others time.Duration, otherZone bool) time.Duration {

@@ -42,9 +42,7 @@ func (t *tx) recordOutage(b *RecordOutage) Result {
 	case b.Ended < 0 || (b.Began != 0 && b.Began < b.Ended):
 		return refuse(placement.Invalid, "an outage must begin before it ends, and end in the past")
 	}
-	if t.level >= feature.GiveWay {
-		t.lastOutage = t.now
-	}
+	t.suspectOutage(2 * t.owners.leaseTTLMax) // a new leader waits for one more lease before it ends any
 	at := t.nextRevision()
 	if t.entry == nil {
 		return Result{}
@@ -59,6 +57,16 @@ func (t *tx) recordOutage(b *RecordOutage) Result {
 	t.entry.Outage = o
 	t.entry.addRecord(at, KindNoLeader, b.Node, placement.Reason{Name: "outage", Detail: "no leader " + period})
 	return Result{}
+}
+
+// outageRecordedWithin is how long a new leader needs to record an outage. A restarted node may end its lease first.
+const outageRecordedWithin = 2 * time.Second
+
+// suspectOutage notes that a lease which ends within d may have had no leader to commit its releases.
+func (t *tx) suspectOutage(d time.Duration) {
+	if t.level >= feature.GiveWay {
+		t.outageUntil = max(t.outageUntil, t.now.Add(d))
+	}
 }
 
 // outageRecord is the [Outage] of an entry in a block of the history.

@@ -37,19 +37,13 @@ func (t *tx) endingWithoutRelease(o *placement.Owner) Ending {
 		c := t.chain(o.Chain)
 		failed = c != nil && c.Holder(o.Node) != nil && !c.Holder(o.Node).Lost
 	case placement.YieldLeaving: // when all nodes stop, no leader is left to commit their releases
-		failed = t.node(o.Node).Leaving() || !t.followsOutage()
+		failed = t.node(o.Node).Leaving() || t.now >= t.outageUntil
 	default:
 	}
 	if failed {
 		return EndingAborted
 	}
 	return EndingInterrupted
-}
-
-// followsOutage reports whether a lease that ends now may have run out while the cluster had no leader. A new leader
-// waits for one more lease before it ends any.
-func (t *tx) followsOutage() bool {
-	return t.lastOutage != placement.Never && t.now.Sub(t.lastOutage) <= 2*t.owners.leaseTTLMax
 }
 
 // mayChangeInPlace reports whether the node's copy may have writes that the state cannot detect: a runner

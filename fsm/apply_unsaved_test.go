@@ -210,6 +210,17 @@ func TestS38InterruptedCopy(t *testing.T) {
 		r.pass(r.m.View().LeaseTTL())
 		crash(r)
 	}
+	backBeforeOutageIsRecorded := func(r *rig) {
+		r.do(&HandOver{"x", "c", placement.YieldLeaving})
+		r.do(&Elected{"b"})
+		crash(r)
+	}
+	killedAfterElection := func(r *rig) {
+		r.do(&HandOver{"x", "c", placement.YieldLeaving})
+		r.do(&Elected{"b"})
+		r.pass(r.m.View().LeaseTTL())
+		crash(r)
+	}
 	killedAfterOutage := func(r *rig) {
 		outage(r)
 		r.pass(time.Minute)
@@ -232,6 +243,8 @@ func TestS38InterruptedCopy(t *testing.T) {
 		"crash in a hand-over":  {crashAfter(placement.YieldOperator), false},
 		"stop without a leader": {stopWithoutLeader, true},
 		"killed in a stop":      {crashAfter(placement.YieldLeaving), false},
+		"back at the election":  {backBeforeOutageIsRecorded, true},
+		"killed after election": {killedAfterElection, false},
 		"killed after outage":   {killedAfterOutage, false},
 		"stop during a move":    {ends(EndingStopped), true},
 		"canceled":              {ends(EndingInterrupted, ""), true},

@@ -85,7 +85,7 @@ type headerRecord struct {
 	Flows []Flow `cbor:"32,keyasint,omitempty"` // since feature level 14
 
 	MajorityZone *string        `cbor:"33,keyasint,omitzero"`  // since feature level 15
-	LastOutage   placement.Time `cbor:"34,keyasint,omitempty"` // since feature level 15
+	OutageUntil  placement.Time `cbor:"34,keyasint,omitempty"` // since feature level 15
 }
 
 func (v *View) header() headerRecord {
@@ -113,7 +113,7 @@ func (v *View) header() headerRecord {
 		Flows:        v.scoreFlows,
 		Scores:       len(v.Scores),
 		MajorityZone: v.majorityZone,
-		LastOutage:   v.lastOutage,
+		OutageUntil:  v.outageUntil,
 	}
 }
 

@@ -360,7 +360,7 @@ func (s *state) setHeader(h *headerRecord) error {
 	s.churn = h.Churn
 	s.scoreFlows = h.Flows
 	s.majorityZone = h.MajorityZone
-	s.lastOutage = h.LastOutage
+	s.outageUntil = h.OutageUntil
 	s.forcedMoves = convert(h.Forced, func(f forcedRecord) placement.Forced { return placement.Forced(f) })
 	s.changes = ring[Change]{}
 	s.changesSince = s.rev // changes before a snapshot are not kept: readers must list again

@@ -149,6 +149,7 @@ func (t *tx) recordElection(b *Elected) Result {
 	if _, err := placement.ParseNodeID(string(b.Node)); err != nil {
 		return refuse(placement.Invalid, "%v", err)
 	}
+	t.suspectOutage(outageRecordedWithin)
 	if at := t.nextRevision(); t.entry != nil {
 		t.entry.addRecord(at, KindLeader, b.Node,
 			placement.Reason{Name: "elected", Detail: fmt.Sprintf("in term %d", t.term)})

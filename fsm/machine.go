@@ -63,7 +63,7 @@ type View struct {
 	churn        churnBuckets
 	scoreFlows   []Flow
 	majorityZone *string
-	lastOutage   placement.Time
+	outageUntil  placement.Time
 	changesSince placement.Revision
 	timersUntil  placement.Time
 	chainMemory  int64

@@ -209,8 +209,8 @@ type AwaitContent struct {
 	Chain placement.ChainID `cbor:"1,keyasint"`
 }
 
-// Elected says that a node has become the leader. It is the first operation of a term, for the history
-// only. Added in feature level 3.
+// Elected says that a node has become the leader. It is the first operation of a term, mainly for the
+// history. Added in feature level 3.
 //
 // From feature level 14 on, an Elected with the key of a client's request says that the client asks for
 // Node to lead, or for any other voter if Node is "". It is for the audit only.

@@ -93,7 +93,7 @@ func RewriteAs(saved io.Reader, present *View, lineage string, act Act, out io.W
 	s.index, s.term = present.Index, present.Term
 	s.heartbeat = present.Heartbeat // it depends on the present machines
 	s.majorityZone = present.majorityZone
-	s.lastOutage = present.lastOutage
+	s.outageUntil = present.outageUntil
 	s.scoreFlows = present.scoreFlows
 	s.churn = present.churn // a restore does not undo the moves of the last hour
 	s.forcedMoves = nil

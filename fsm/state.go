@@ -37,7 +37,7 @@ type state struct {
 	restoreGuard   []placement.NodeID // nodes whose inventory the restore guard waits for; nil = no guard
 	forcedMoves    []placement.Forced
 	majorityZone   *string            // see SetMajorityZone
-	lastOutage     placement.Time     // when the last RecordOutage was applied; feature level 15
+	outageUntil    placement.Time     // see suspectOutage; feature level 15
 	assignedCopies uint64             // how many missing copies have been assigned, from feature level 13 on
 	lastSweep      placement.Time     // the last second of cluster time in which sweepExpired ran
 	changesSince   placement.Revision // changes holds every change after this revision
@@ -102,7 +102,7 @@ func (s *state) immutableView() *View {
 		changesSince: s.changesSince, timersUntil: s.timersUntil, chainMemory: s.chainMemory, superseded: make(chan struct{}),
 	}
 	v.majorityZone = s.majorityZone
-	v.lastOutage = s.lastOutage
+	v.outageUntil = s.outageUntil
 	v.churn = s.churn
 	v.scoreFlows = s.scoreFlows
 	v.Chains, v.Nodes = s.chains.Copy(), s.nodes.Copy()

@@ -80,30 +80,6 @@ func TestSlowNodeStepsBack(t *testing.T) {
 	}
 }
 
-// A leader's link becomes slow, but at first only its round trips to one follower show that. Once the leader has found
-// its own fault, it must take back that follower's condition. An older condition has another cause, and must stay.
-func TestSlowLeaderTakesBackItsBlame(t *testing.T) {
-	for age, stays := range map[time.Duration]bool{0: false, 20 * time.Second: true} {
-		inBubble(t, func(t *testing.T, w *world) {
-			w.startAll(3, 3)
-			leader := w.settle(3)
-			first, second := w.except(leader)[0].name, w.except(leader)[1].name
-			isBlamed := func() bool { return w.condition(first, placement.ConditionSlowLink) != "" }
-			advance(5 * time.Second)
-
-			w.net.Delay(leader.name, first, 100*time.Millisecond)
-			w.until("the follower is blamed", 10*time.Second, isBlamed)
-			advance(age)
-			w.net.Delay(leader.name, second, 100*time.Millisecond)
-			w.until("another node leads", 10*time.Second, func() bool { return w.lead() != leader })
-
-			if isBlamed() != stays {
-				t.Errorf("a condition that is %v old stays: %t, want %t", age, isBlamed(), stays)
-			}
-		})
-	}
-}
-
 // What all nodes have must not be blamed on one, nor cost an election: first all disks stall at once, then
 // all links are slow.
 func TestNobodyIsSlowAmongEquals(t *testing.T) {

@@ -26,9 +26,6 @@ const (
 	echoesMax    = 100              // a second, which makes them rarer in a large cluster
 	confirmAfter = 2 * ExamineEvery // by then, the other nodes have shown whether they are slow, too
 	wellAfter    = 30 * time.Second // without a slow reading, before a node no longer counts as slow
-
-	// takeBackWithin is how old a follower's condition may be if the leader's own link is to explain it.
-	takeBackWithin = tripsKept * echoEvery
 )
 
 // Config is what an [Examiner] needs. All fields but Lag are required.
@@ -52,8 +49,7 @@ type Config struct {
 type Examiner struct {
 	cfg         Config
 	nodes       map[placement.NodeID]*readings
-	doubted     []*placement.Node // up to two nodes with a slow round trip
-	between     readings          // of the link between these two
+	between     readings // of the link between two other nodes, while those of the leader are in doubt
 	inbound     inbound
 	reports     linkReports
 	yielded     time.Time // when this leader last tried to hand over
@@ -99,7 +95,6 @@ type readings struct {
 	pings       pings
 	slowSince   times // of the first of the slow readings in a row
 	wellSince   times // of the first reading after the last slow one
-	blamed      times // when this leader last began a condition
 }
 
 type times map[placement.ConditionKind]time.Time
@@ -131,7 +126,7 @@ func (e *Examiner) Due(view *fsm.View) (echoes []Echo, pings []Ping) {
 		}
 		r := e.nodes[id]
 		if r == nil || r.incarnation != n.Incarnation {
-			r = &readings{incarnation: n.Incarnation, slowSince: times{}, wellSince: times{}, blamed: times{}}
+			r = &readings{incarnation: n.Incarnation, slowSince: times{}, wellSince: times{}}
 		}
 		known[id] = r
 		pings = append(pings, e.pingIfSilent(n, r)...)
@@ -146,7 +141,6 @@ func (e *Examiner) Due(view *fsm.View) (echoes []Echo, pings []Ping) {
 		return true
 	})
 	e.nodes = known
-	e.doubted = doubted
 	if len(doubted) < 2 {
 		e.between.link = nil
 	} else if len(e.between.link) < slowTrips || e.since(e.between.asked) >= every {
@@ -191,9 +185,6 @@ func (e *Examiner) Judge(view *fsm.View) Verdict {
 	disks, links := e.usualTimes(view)
 	ops := e.linkConditions(view)
 	ownDisk, ownLink := "", ""
-	if self := e.nodes[e.cfg.Node]; self != nil {
-		ownLink = self.confirmed(placement.ConditionSlowLink, e.whyOwnLinkSlow(view), now)
-	}
 	e.unconfirmed = false
 	view.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
 		r := e.nodes[id]
@@ -205,7 +196,7 @@ func (e *Examiner) Judge(view *fsm.View) Verdict {
 		}
 		disk, link := whySlowDisk(r.answer.Disk, disks), r.link.whySlow(links, e.inOtherZone(view, n))
 		if id == e.cfg.Node {
-			link = ownLink
+			link = e.whyOwnLinkSlow(view)
 			if r.answer.Disk.Least <= e.ownDelay() {
 				disk = ""
 			}
@@ -213,15 +204,13 @@ func (e *Examiner) Judge(view *fsm.View) Verdict {
 			link = ""
 		}
 		disk = r.confirmed(placement.ConditionSlowDisk, disk, now)
-		if id == e.cfg.Node {
-			ownDisk = disk
-		} else {
-			link = r.confirmed(placement.ConditionSlowLink, link, now)
-		}
+		link = r.confirmed(placement.ConditionSlowLink, link, now)
 		e.unconfirmed = e.unconfirmed || len(r.slowSince) > 0 && disk+link == ""
+		if id == e.cfg.Node {
+			ownDisk, ownLink = disk, link
+		}
 		ops = append(ops, e.slowness(view, n, placement.ConditionSlowDisk, disk)...)
-		isCutOff := r.silent && n.Condition(placement.ConditionCalls) != nil // that is why echoes were lost
-		if isCutOff || ownLink != "" && e.isCleared(n, r) {
+		if r.silent && n.Condition(placement.ConditionCalls) != nil { // that is why echoes were lost
 			ops = append(ops, e.condition(view, n, placement.ConditionSlowLink, "")...)
 		} else {
 			ops = append(ops, e.slowness(view, n, placement.ConditionSlowLink, link)...)
@@ -319,15 +308,6 @@ func (e *Examiner) whyOwnLinkSlow(view *fsm.View) string {
 		slow, links, rounded(others))
 }
 
-// isCleared reports whether the leader's own slow link explains the slow round trips to n: the link between n and
-// another node is fast, and n was not slow before. A leader that loses packets may see that on one link first.
-func (e *Examiner) isCleared(n *placement.Node, r *readings) bool {
-	const kind = placement.ConditionSlowLink
-	wasSlowBefore := n.Condition(kind) != nil && e.since(r.blamed[kind]) > takeBackWithin
-	isCompared := slices.ContainsFunc(e.doubted, func(d *placement.Node) bool { return d.ID == n.ID })
-	return isCompared && e.between.link.above(linkFloor) == 0 && !wasSlowBefore
-}
-
 // slowness returns the operation that begins or ends a condition of slowness. why is what the readings
 // say now. The committed cause stays, so that changing figures do not fill the log.
 func (e *Examiner) slowness(view *fsm.View, n *placement.Node, kind placement.ConditionKind, why string) []fsm.Op {
@@ -336,7 +316,6 @@ func (e *Examiner) slowness(view *fsm.View, n *placement.Node, kind placement.Co
 	case why != "":
 		delete(r.wellSince, kind)
 		if !has {
-			r.blamed[kind] = e.cfg.Now()
 			return e.condition(view, n, kind, why)
 		}
 	case !well && !r.answered.IsZero():

@@ -221,6 +221,11 @@ func TestS38InterruptedCopy(t *testing.T) {
 		r.pass(r.m.View().LeaseTTL())
 		crash(r)
 	}
+	maintenanceWithoutLeader := func(r *rig) {
+		r.do(&StartMaintenance{"a", time.Hour, []placement.NodeID{"a", "b", "c"}})
+		stopWithoutLeader(r)
+		r.do(&EndMaintenance{"a"})
+	}
 	killedAfterOutage := func(r *rig) {
 		outage(r)
 		r.pass(time.Minute)
@@ -245,6 +250,7 @@ func TestS38InterruptedCopy(t *testing.T) {
 		"killed in a stop":      {crashAfter(placement.YieldLeaving), false},
 		"back at the election":  {backBeforeOutageIsRecorded, true},
 		"killed after election": {killedAfterElection, false},
+		"outage in maintenance": {maintenanceWithoutLeader, false},
 		"killed after outage":   {killedAfterOutage, false},
 		"stop during a move":    {ends(EndingStopped), true},
 		"canceled":              {ends(EndingInterrupted, ""), true},

@@ -19,12 +19,16 @@ type tombstones = tree[placement.ChainID, Tombstone]
 type copyClassifier struct {
 	*placement.View
 	tombstones tombstones
+	unlisted   unlistedCopies
 }
 
 func (s *state) copyClassifier() copyClassifier {
-	return copyClassifier{new(s.liveView()), s.tombstones}
+	return copyClassifier{new(s.liveView()), s.tombstones, s.unlisted}
 }
-func (v *View) copyClassifier() copyClassifier { return copyClassifier{&v.View, v.tombstones} }
+
+func (v *View) copyClassifier() copyClassifier {
+	return copyClassifier{&v.View, v.tombstones, v.unlisted}
+}
 
 // isOfDeletedChain reports whether the copy belongs to a deleted chain.
 func (s UnlistedCopy) isOfDeletedChain(all tombstones) bool {
@@ -49,6 +53,7 @@ func (e copyClassifier) classify(c *placement.Chain, s UnlistedCopy, old CopyVer
 	}
 	live := e.LiveCount(c)
 	fits := s.countsAsCurrent(c, old) && (old == CopyAdopt || !e.mayDifferFromHolders(c, s))
+	fits = fits || e.isLastResort(c, s)
 	if live < c.Spec.Desired && fits && (live == 0 || mayKeepCopyOn(e.View, c, s.Node)) {
 		return CopyAdopt
 	}
@@ -156,6 +161,26 @@ func (s UnlistedCopy) countsAsCurrent(c *placement.Chain, verdict CopyVerdict) b
 // node from which the chain has adopted one. For a doubted copy, see mayDifferFromHolders.
 func (s UnlistedCopy) isAbandoned(c *placement.Chain) bool {
 	return c.AbandonedEpoch != 0 && !s.isForeignOrDoubted() && s.Epoch <= c.AbandonedEpoch && s.Node != c.AdoptedNode
+}
+
+// isLastResort reports whether s is an abandoned first copy, and the chain has lost all other copies for good. That is
+// not known while a runner's node is away: it may have a copy that was replaced in its absence.
+func (e copyClassifier) isLastResort(c *placement.Chain, s UnlistedCopy) bool {
+	if !s.isAbandoned(c) || s.SHA256 != "" || c.Content != nil || len(c.Holders) > 0 {
+		return false
+	}
+	hasData := func(other UnlistedCopy) bool {
+		return !other.isOfDeletedChain(e.tombstones) && other.countsAsCurrent(c, CopyWait)
+	}
+	if slices.ContainsFunc(e.unlisted.ofChain(c.ID), hasData) {
+		return false
+	}
+	allListed := true
+	e.Nodes.Ascend("", func(_ placement.NodeID, n *placement.Node) bool {
+		allListed = !n.HasRunner() || (n.State == placement.NodeAlive && n.Inventoried)
+		return allListed
+	})
+	return allListed
 }
 
 // mayKeepCopyOn reports whether the scheduler would leave a copy of the chain on the node. Adoption checks

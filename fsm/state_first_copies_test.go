@@ -151,3 +151,37 @@ func TestS1SecondFirstCopyOnOneNode(t *testing.T) {
 
 	r.wantVerdictOnReturn("a", copies[1], CopyAdopt)
 }
+
+// A chain loses its last copy, and only an abandoned first copy is left. The chain adopts it, but not while a node is
+// away that had the data once.
+func TestS1AbandonedFirstCopyIsTheLastResort(t *testing.T) {
+	for survives, want := range map[bool]CopyVerdict{false: CopyAdopt, true: CopyWait} {
+		r := newRig(t, "a", "b", "c", "d", "e")
+		r.do(NewPutChain("x", spec(1)))
+		r.do(r.assign("x", "a"))
+		first := r.hashlessCopyOn("a")
+		r.loses("a")
+		r.chain("x", spec(2), "b", "c")
+		data := r.hashlessCopyOn("b")
+		r.loses("b")
+		r.do(NewPutChain("x", spec(1)))
+		r.do(r.drop("x", "b"))
+		r.report("c", true) // its copy is gone
+		if holders := r.is("x").Holders; len(holders) > 0 {
+			t.Fatalf("the chain still has the holders %+v", holders)
+		}
+
+		r.wantVerdictOnReturn("a", first, CopyWait)
+		r.observe("b", placement.NodeAlive)
+		r.wantVerdictOnReturn("a", first, CopyWait)
+		if survives {
+			r.wantVerdictOnReturn("b", data, CopyAdopt)
+		} else {
+			r.report("b", true)
+		}
+		if asked := r.m.View().Tasks("a").WantInventory; asked == survives {
+			t.Errorf("the data survives: %v; node a is asked for its copies: %v", survives, asked)
+		}
+		r.wantVerdictOnReturn("a", first, want)
+	}
+}

@@ -182,7 +182,6 @@ func (t *tx) noteAdoptedContent(c *placement.Chain, adopted UnlistedCopy, byOper
 				Kept: t.rev, Expires: t.now.Add(t.config.DeleteGrace), Wall: t.batch.Wall,
 			}
 			if t.level >= feature.Unproven && !byOperator && mayBeLatest[s.SHA256] {
-				v.State = VersionFound
 				v.Expires = placement.Never
 			}
 			t.keepVersion(p, v)
@@ -211,6 +210,13 @@ func (t *tx) contentsBeside(adopted UnlistedCopy) map[string]bool {
 		}
 	}
 	return hashes
+}
+
+// isBesideUpload is like contentsBeside, for a node that lists its copies after the adoption. It reports whether the
+// node has a copy beside a later upload, which the chain adopted at the start of g.
+func (t *tx) isBesideUpload(g lostRange, at VersionCopy, all []placement.ReportItem) bool {
+	isUpload := func(x placement.ReportItem) bool { return x.Staged && x.Epoch == at.Epoch && orderOf(&x) == g.Order }
+	return t.level >= feature.Unproven && at.Order < g.Order && slices.ContainsFunc(all, isUpload)
 }
 
 // findKeptVersions looks in a node's inventory for copies that belong to kept versions, or must become kept versions,
@@ -289,9 +295,11 @@ func (t *tx) findChainVersions(
 		case t.mustKeepAsVersion(p, c, n, item, items):
 			t.keepCopyAsVersion(p, item.SHA256, item.SizeBytes, at)
 			if k < 0 && t.mustNotExpire(p, c, n, at, items) {
-				found := &p.versions[p.indexOfHash(item.SHA256)]
-				found.State = VersionFound
-				found.Expires = placement.Never
+				v := &p.versions[p.indexOfHash(item.SHA256)]
+				v.Expires = placement.Never
+				if !slices.ContainsFunc(p.lostRanges, func(g lostRange) bool { return t.isBesideUpload(g, at, items) }) {
+					v.State = VersionFound
+				}
 			}
 			changed = true
 		}

@@ -103,11 +103,8 @@ func (t *tx) mustNotExpire(
 		return placement.Revision(c.Generation) > t.versions.Restored
 	}
 	precedes := func(g lostRange) bool {
-		isAdoptedUpload := func(x placement.ReportItem) bool {
-			return x.Staged && x.Epoch == at.Epoch && orderOf(&x) == g.Order && at.Order < g.Order
-		}
-		if t.level >= feature.Unproven && slices.ContainsFunc(all, isAdoptedUpload) {
-			return false // that upload may have failed; see contentsBeside
+		if t.isBesideUpload(g, at, all) {
+			return false // that upload may have failed
 		}
 		return (g.Order != 0 || g.Epoch != 0) && !at.newerThan(VersionCopy{Order: g.Order, Epoch: g.Epoch})
 	}

@@ -25,7 +25,8 @@ const versionsMax = limits.Versions
 // VersionState says why a version that is not the current content of its chain is still on disk.
 type VersionState string
 
-// States of versions. The first four end after Config.DeleteGrace, or when room is needed.
+// States of versions. The first four end after Config.DeleteGrace, or when room is needed, except for a content that
+// was replaced by an upload that may have failed (docs/internals/rules.md#s30).
 const (
 	VersionDeleted     VersionState = "deleted"     // the chain was deleted
 	VersionReplaced    VersionState = "replaced"    // an operator or a recovery chose another version
@@ -122,10 +123,10 @@ func (p *versionHistory) firstExpiry() placement.Time {
 }
 
 // awaitsDecision reports whether the chain is searching for a surviving version, or has a version that never
-// expires, and so waits for an operator.
+// expires, and so waits for an operator. A replaced version needs no decision: the chain serves a later one.
 func (p *versionHistory) awaitsDecision() bool {
 	return p.searchSince != 0 || slices.ContainsFunc(p.versions, func(v Version) bool {
-		return v.Expires == placement.Never
+		return v.Expires == placement.Never && v.State != VersionReplaced
 	})
 }
 
@@ -335,8 +336,8 @@ func (v *View) DeletedChains(first placement.ChainID, visit func(placement.Chain
 	})
 }
 
-// Undecided calls visit for each chain that has a version without an expiry, or is searching for a
-// surviving version. It goes in id order until visit returns false.
+// Undecided calls visit for each chain that has a version without an expiry, other than a replaced one, or is
+// searching for a surviving version. It goes in id order until visit returns false.
 func (v *View) Undecided(visit func(id placement.ChainID, searching bool) bool) {
 	v.versions.awaitingDecision.Scan(func(id placement.ChainID, _ struct{}) bool {
 		return visit(id, v.versions.of(id).searchSince != 0)

@@ -282,12 +282,13 @@ func TestS30AdoptsTheNewestOrphan(t *testing.T) {
 		level int
 		knew  []placement.NodeID // of the last commit, and have deleted what it replaced
 		want  string
+		stays bool
 	}{
-		{feature.Unproven - 1, nil, "2 5:replaced 1:replaced"},
-		{Level, nil, "2 5:found 1:found"},
-		{Level, []placement.NodeID{"a"}, "2 5:found 1:found"},
-		{Level, []placement.NodeID{"b"}, "2 5:found 1:found"},
-		{Level, []placement.NodeID{"a", "b"}, "2 1:replaced"},
+		{feature.Unproven - 1, nil, "2 5:replaced 1:replaced", false},
+		{Level, nil, "2 5:replaced 1:replaced", true},
+		{Level, []placement.NodeID{"a"}, "2 5:replaced 1:replaced", true},
+		{Level, []placement.NodeID{"b"}, "2 5:replaced 1:replaced", true},
+		{Level, []placement.NodeID{"a", "b"}, "2 1:replaced", false},
 	} {
 		d := newDisks(t, c.level)
 		d.do(d.upload(5, "a", "b"))
@@ -300,14 +301,29 @@ func TestS30AdoptsTheNewestOrphan(t *testing.T) {
 		d.recoverFrom(empty.bytes())
 		d.list("a", "b", "c", "d")
 		d.do(NewPutChain("x", spec(3)))
-		d.wantVersions(c.want)
+		d.wantReplaced(c.want, c.stays)
 	}
+}
+
+// wantReplaced checks the versions of x, that they need no decision, and whether they outlast delete_grace.
+func (d *disks) wantReplaced(want string, stays bool) {
+	d.Helper()
+	d.wantVersions(want)
+	d.m.View().Undecided(func(id placement.ChainID, _ bool) bool {
+		d.Errorf("chain %s waits for an operator", id)
+		return true
+	})
+	d.pass(48 * time.Hour)
+	if !stays {
+		want, _, _ = strings.Cut(want, " ")
+	}
+	d.wantVersions(want)
 }
 
 // S30: a forgotten chain has adopted an upload, and then a node returns with an earlier content. If that node has the
 // upload too, it never learnt of a commit, so the earlier content must not expire. If not, it was merely behind.
 func TestS30LateContentBesideAdoptedUpload(t *testing.T) {
-	for late, want := range map[placement.NodeID]string{"b": "2 1:found", "c": "2 1:replaced"} {
+	for late, stays := range map[placement.NodeID]bool{"b": true, "c": false} {
 		d := newDisks(t, Level)
 		d.upload(2, "a", "b")
 		d.held["a"] = d.held["a"][1:] // its write 1 was damaged
@@ -321,7 +337,7 @@ func TestS30LateContentBesideAdoptedUpload(t *testing.T) {
 		back.SetCapabilities(d.m.View().Node("a").Capabilities)
 		d.do(back)
 		d.list(late)
-		d.wantVersions(want)
+		d.wantReplaced("2 1:replaced", stays)
 	}
 }
 

@@ -30,7 +30,8 @@ func chainVersionsCommand(a *kit.Access) *cobra.Command {
 
 The first four are erased after delete_grace, or when their room is needed. Found ones stay until
 you revert to a version, or erase them with --purge. A content that the cluster has never known
-counts as found, even if a client has created or written its chain since the recovery.`,
+counts as found, even if a client has created or written its chain since the recovery. A replaced
+one stays too if the recovery has gone on with an upload that may have failed.`,
 		Example: "  holdfast chain versions web\n  holdfast chain versions web --purge --reason \"checked, not needed\"",
 	}
 	why := kit.ReasonFlag(cmd)

@@ -245,6 +245,26 @@ func (t *tx) noteAbandonedCopy(c *placement.Chain, h *placement.Holder) {
 	}
 }
 
+// noteLastResort is called before the chain adopts s. If that is an abandoned first copy, the chain goes on without
+// the data of all later copies. Should one of them turn up again, it must not count as surplus.
+func (t *tx) noteLastResort(c *placement.Chain, s UnlistedCopy) {
+	if s.isAbandoned(c) && s.SHA256 == "" {
+		p := t.versions.cloneOf(c.ID)
+		p.addLostRange(lostRange{Epoch: c.AbandonedEpoch, Before: t.rev + 1})
+		t.versions.set(p)
+	}
+}
+
+// precedesLastResort reports whether the copy may have data that its chain lost; see noteLastResort. c may be nil.
+func (t *tx) precedesLastResort(c *placement.Chain, s UnlistedCopy) bool {
+	if c == nil || c.AbandonedEpoch == 0 || s.isAbandoned(c) || s.isOfDeletedChain(t.tombstones) {
+		return false
+	}
+	return slices.ContainsFunc(t.versions.of(c.ID).lostRanges, func(g lostRange) bool {
+		return g.Epoch == c.AbandonedEpoch && placement.Revision(s.Epoch) < g.Before
+	})
+}
+
 // precedesAdoption reports whether a late inventory lists the foreign copy s, but not yet the holder's copy that the
 // node has made of it since. If the state recorded s again, it would count on a copy that is gone.
 func (t *tx) precedesAdoption(b *placement.Report, s UnlistedCopy, c *placement.Chain) bool {

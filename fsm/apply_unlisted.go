@@ -53,7 +53,9 @@ func (e copyClassifier) classify(c *placement.Chain, s UnlistedCopy, old CopyVer
 	}
 	live := e.LiveCount(c)
 	fits := s.countsAsCurrent(c, old) && (old == CopyAdopt || !e.mayDifferFromHolders(c, s))
-	fits = fits || e.isLastResort(c, s)
+	if s.isAbandoned(c) && s.SHA256 == "" { // even if an earlier adoption has begun, and failed
+		fits = e.isLastResort(c)
+	}
 	if live < c.Spec.Desired && fits && (live == 0 || mayKeepCopyOn(e.View, c, s.Node)) {
 		return CopyAdopt
 	}
@@ -163,10 +165,10 @@ func (s UnlistedCopy) isAbandoned(c *placement.Chain) bool {
 	return c.AbandonedEpoch != 0 && !s.isForeignOrDoubted() && s.Epoch <= c.AbandonedEpoch && s.Node != c.AdoptedNode
 }
 
-// isLastResort reports whether s is an abandoned first copy, and the chain has lost all other copies for good. That is
-// not known while a runner's node is away: it may have a copy that was replaced in its absence.
-func (e copyClassifier) isLastResort(c *placement.Chain, s UnlistedCopy) bool {
-	if !s.isAbandoned(c) || s.SHA256 != "" || c.Content != nil || len(c.Holders) > 0 {
+// isLastResort reports whether the chain may adopt an abandoned first copy, because no runner lists any other. It may
+// not while a runner's node is away, which may have a copy that was replaced in its absence.
+func (e copyClassifier) isLastResort(c *placement.Chain) bool {
+	if c.Content != nil || len(c.Holders) > 0 {
 		return false
 	}
 	hasData := func(other UnlistedCopy) bool {

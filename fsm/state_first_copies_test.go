@@ -2,7 +2,9 @@ package fsm
 
 import (
 	"bytes"
+	"slices"
 	"testing"
+	"time"
 
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -183,5 +185,67 @@ func TestS1AbandonedFirstCopyIsTheLastResort(t *testing.T) {
 			t.Errorf("the data survives: %v; node a is asked for its copies: %v", survives, asked)
 		}
 		r.wantVerdictOnReturn("a", first, want)
+	}
+}
+
+// An inventory misses the chain's only copy, so the chain adopts an abandoned first copy. The data must be kept when
+// it turns up again, whether the chain has enough copies or not.
+func TestS1DataTurnsUpAfterTheLastResort(t *testing.T) {
+	for _, desired := range []int{1, 2} {
+		r := newRig(t, "a", "b", "c")
+		r.do(NewPutChain("x", spec(1)))
+		r.do(r.assign("x", "a"))
+		first := r.hashlessCopyOn("a")
+		r.loses("a")
+		r.chain("x", spec(desired), "b")
+		data := r.hashlessCopyOn("b")
+		r.report("b", true)
+		r.wantVerdictOnReturn("a", first, CopyAdopt)
+		r.ready("x", "a")
+		if err := r.m.Restore(bytes.NewReader(r.bytes())); err != nil {
+			t.Fatal(err)
+		}
+
+		r.wantVerdictOnReturn("b", data, CopyWait)
+		if kept := r.m.View().unlisted.onNode("b", "x"); len(kept) != 1 || !kept[0].Unadopted() {
+			t.Errorf("desired %d: node b has %+v, want an orphan", desired, kept)
+		}
+	}
+}
+
+// The adoption of one abandoned first copy fails, and the chain takes another. The former must not join it.
+func TestS1OnlyOneLastResort(t *testing.T) {
+	r := newRig(t, "a", "b", "c", "d", "e")
+	first := r.callOffFirstCopies()
+	r.chain("x", spec(2), "c")
+	r.report("c", true) // its copy is gone
+	r.wantVerdictOnReturn("a", first["a"], CopyWait)
+	r.wantVerdictOnReturn("b", first["b"], CopyAdopt)
+	r.report("b", false, placement.ReportItem{
+		Chain: "x", Epoch: r.holder("x", "b").Epoch, Phase: placement.ReportFailed, Error: "busy",
+	})
+	r.wantVerdictOnReturn("a", first["a"], CopyAdopt)
+	r.ready("x", "a")
+	r.pass(time.Hour)
+
+	r.wantVerdictOnReturn("b", first["b"], CopyWait)
+}
+
+// A runner lists an abandoned first copy before a later one with the data. The data must not be left to be deleted.
+func TestS1LastResortBesideTheData(t *testing.T) {
+	r := newRig(t, "a", "b", "c")
+	r.do(NewPutChain("x", spec(1)))
+	r.do(r.assign("x", "a"))
+	first := r.hashlessCopyOn("a")
+	r.loses("a")
+	r.observe("a", placement.NodeAlive)
+	r.report("a", true)
+	r.chain("x", spec(1), "a")
+	data := r.hashlessCopyOn("a")
+	r.report("a", true) // one inventory misses the copy
+	r.report("a", true, first, data)
+
+	if keep := r.m.View().Tasks("a").Keep; !slices.Contains(keep, placement.Kept{Chain: "x", Epoch: data.Epoch}) {
+		t.Errorf("the node keeps %+v, but the data has epoch %d", keep, data.Epoch)
 	}
 }

@@ -6,7 +6,8 @@ import "time"
 type Version struct {
 	// State is deleted, replaced, uncommitted or left-behind for a version that is kept for delete_grace;
 	// found for one that a recovery has found, and that stays until an operator decides; older for one that
-	// its node deletes as soon as the chain has enough copies; foreign for one of another cluster.
+	// its node deletes as soon as the chain has enough copies; foreign for one of another cluster. A replaced
+	// version does not expire if a recovery has gone on with an upload that may have failed.
 	State  string     `json:"state"`
 	SHA256 NullString `json:"sha256"` // null: only the spec of a deleted chain is kept
 	Size   int64      `json:"size"`

@@ -34,6 +34,7 @@ func (s *state) forgetKeptCopies(p *versionHistory, gone func(*Version, VersionC
 	}
 	p.versions = slices.DeleteFunc(p.versions, func(v Version) bool {
 		awaited := s.level >= feature.Steady && v.State == VersionReplaced && v.Data == "" && p.searchSince == 0
+		awaited = awaited && v.Expires != placement.Never // or its record would stay for ever
 		return len(v.Copies) == 0 && v.State != VersionDeleted && !awaited
 	})
 	return changed

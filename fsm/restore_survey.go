@@ -457,7 +457,7 @@ func (t *tx) rollForward(p *versionHistory, old *placement.Chain, n *placement.N
 		return false
 	}
 	for k, v := range p.versions {
-		if v.State == VersionFound && found[i].newerThan(&v) {
+		if (v.State == VersionFound || v.State == VersionReplaced) && found[i].newerThan(&v) {
 			t.startExpiry(&p.versions[k])
 		}
 	}

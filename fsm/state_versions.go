@@ -45,7 +45,7 @@ type Version struct {
 	Copies    []VersionCopy      // at most one per node; empty if all were lost, or deleted for room
 	Spec      *placement.Spec    // set for a deleted chain, and for a database
 	Kept      placement.Revision // the revision since which the version is kept
-	Expires   placement.Time     // Never = kept until an operator decides
+	Expires   placement.Time     // Never = kept until an operator purges it, or chooses a version
 	Wall      time.Time          // the wall-clock time of Kept, for display
 	Actor     string             // who deleted or replaced it
 	Reason    string

@@ -305,6 +305,38 @@ func TestS30AdoptsTheNewestOrphan(t *testing.T) {
 	}
 }
 
+// S30: the content beside an adopted upload ends once the chain goes forward, or once no node has it.
+func TestS30ContentBesideAdoptedUploadEnds(t *testing.T) {
+	adopt := func() *disks {
+		d := newDisks(t, Level)
+		d.do(d.upload(2, "a", "b", "c"))
+		d.upload(3, "c")
+		d.held["c"] = d.held["c"][2:]
+		small := newRig(t, "a", "b")
+		small.emptyReady("a", "b")
+		d.recoverFrom(small.bytes())
+		d.list("a", "b")
+		d.do(NewPutChain("x", spec(2)))
+		return d
+	}
+
+	d := adopt()
+	back := d.announce("c", "disk-c", "back")
+	back.SetCapabilities(d.m.View().Node("a").Capabilities)
+	d.do(back)
+	d.list("c")
+	d.pass(48 * time.Hour)
+	d.wantVersions("3")
+
+	d = adopt()
+	d.held["a"] = d.held["a"][1:]
+	d.held["b"] = d.held["b"][1:]
+	d.list("a", "b")
+	if left := d.m.View().versions.of("x").versions; len(left) > 0 {
+		t.Errorf("the state remembers %+v", left)
+	}
+}
+
 // wantReplaced checks the versions of x, that they need no decision, and whether they outlast delete_grace.
 func (d *disks) wantReplaced(want string, stays bool) {
 	d.Helper()

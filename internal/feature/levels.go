@@ -75,6 +75,7 @@ const (
 	Unadopted = 15 // an undelete or restore takes the orphans that its chain had not finished adopting
 	Discarded = 15 // a chain does not go forward to a copy that its node is deleting
 
+	ForeignDrop  = 15 // a search for a version ends the drop of a copy that has become foreign
 	MajorityZone = 15 // the state says which zone had most of the votes before a voter stopped
 	ForeignNodes = 15 // every change of a foreign or doubted copy updates its chain's list of such nodes
 

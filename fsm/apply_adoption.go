@@ -246,23 +246,21 @@ func (t *tx) noteAbandonedCopy(c *placement.Chain, h *placement.Holder) {
 }
 
 // noteLastResort is called before the chain adopts s. If that is an abandoned first copy, the chain goes on without
-// the data of all later copies. Should one of them turn up again, it must not count as surplus.
+// the data of its other copies. Should one of them turn up again, it must not count as surplus. The same holds if the
+// chain later goes back to such a copy.
 func (t *tx) noteLastResort(c *placement.Chain, s UnlistedCopy) {
-	if s.isAbandoned(c) && s.SHA256 == "" {
+	if s.SHA256 == "" && (s.isAbandoned(c) || t.precedesLastResort(c, s)) {
 		p := t.versions.cloneOf(c.ID)
-		p.addLostRange(lostRange{Epoch: c.AbandonedEpoch, Before: t.rev + 1})
+		p.lastResort = t.rev
 		t.versions.set(p)
 	}
 }
 
 // precedesLastResort reports whether the copy may have data that its chain lost; see noteLastResort. c may be nil.
 func (t *tx) precedesLastResort(c *placement.Chain, s UnlistedCopy) bool {
-	if c == nil || c.AbandonedEpoch == 0 || s.isAbandoned(c) || s.isOfDeletedChain(t.tombstones) {
-		return false
-	}
-	return slices.ContainsFunc(t.versions.of(c.ID).lostRanges, func(g lostRange) bool {
-		return g.Epoch == c.AbandonedEpoch && placement.Revision(s.Epoch) < g.Before
-	})
+	at := t.versions.of(s.Chain).lastResort
+	return c != nil && at != 0 && placement.Revision(s.Epoch) <= at && !s.isAbandoned(c) &&
+		!s.isOfDeletedChain(t.tombstones)
 }
 
 // precedesAdoption reports whether a late inventory lists the foreign copy s, but not yet the holder's copy that the

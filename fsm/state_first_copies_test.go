@@ -188,20 +188,27 @@ func TestS1AbandonedFirstCopyIsTheLastResort(t *testing.T) {
 	}
 }
 
-// An inventory misses the chain's only copy, so the chain adopts an abandoned first copy. The data must be kept when
-// it turns up again, whether the chain has enough copies or not.
+// adoptLastResort lets one inventory of b miss the only copy of x, so that the chain adopts the abandoned first copy on
+// a. It returns the copy on b.
+func (r *rig) adoptLastResort(desired int) placement.ReportItem {
+	r.Helper()
+	r.do(NewPutChain("x", spec(1)))
+	r.do(r.assign("x", "a"))
+	first := r.hashlessCopyOn("a")
+	r.loses("a")
+	r.chain("x", spec(desired), "b")
+	data := r.hashlessCopyOn("b")
+	r.report("b", true)
+	r.wantVerdictOnReturn("a", first, CopyAdopt)
+	r.ready("x", "a")
+	return data
+}
+
+// The data must be kept when it turns up again, whether the chain has enough copies or not.
 func TestS1DataTurnsUpAfterTheLastResort(t *testing.T) {
 	for _, desired := range []int{1, 2} {
 		r := newRig(t, "a", "b", "c")
-		r.do(NewPutChain("x", spec(1)))
-		r.do(r.assign("x", "a"))
-		first := r.hashlessCopyOn("a")
-		r.loses("a")
-		r.chain("x", spec(desired), "b")
-		data := r.hashlessCopyOn("b")
-		r.report("b", true)
-		r.wantVerdictOnReturn("a", first, CopyAdopt)
-		r.ready("x", "a")
+		data := r.adoptLastResort(desired)
 		if err := r.m.Restore(bytes.NewReader(r.bytes())); err != nil {
 			t.Fatal(err)
 		}
@@ -211,6 +218,30 @@ func TestS1DataTurnsUpAfterTheLastResort(t *testing.T) {
 			t.Errorf("desired %d: node b has %+v, want an orphan", desired, kept)
 		}
 	}
+}
+
+// A copy that is made after the last resort is surplus as usual. If the chain goes back to the earlier data, it is not.
+func TestS1CopiesAfterTheLastResort(t *testing.T) {
+	r := newRig(t, "a", "b", "c")
+	earlier := r.adoptLastResort(1)
+	later := r.hashlessCopyOn("a")
+	r.wantVerdictOnReturn("c", later, CopyDiscard)
+
+	r.report("a", true) // one inventory misses the copy
+	r.wantVerdictOnReturn("b", earlier, CopyAdopt)
+	r.ready("x", "b")
+	r.wantVerdictOnReturn("a", later, CopyWait)
+}
+
+// Deleting a chain also ends the data from before its last resort, even if the chain is undeleted.
+func TestS1DeletionAfterTheLastResort(t *testing.T) {
+	r := newRig(t, "a", "b", "c", "d")
+	data := r.adoptLastResort(1)
+	r.do(&DeleteChain{Chain: "x"})
+	r.do(&UndeleteChain{Chain: "x"})
+	r.chain("x", spec(2), "c")
+
+	r.wantVerdictOnReturn("b", data, CopyDiscard)
 }
 
 // The adoption of one abandoned first copy fails, and the chain takes another. The former must not join it.

@@ -130,18 +130,28 @@ func TestS30GoesBack(t *testing.T) {
 // S1 and S30: a node that is to drop its copy has forgotten who made it, and then the last content is lost. The node's
 // own inventory must end its holder, and not another node's that ends the search. The copy stays as a foreign one.
 func TestS30SearchBesideForeignDrop(t *testing.T) {
-	d := newDisks(t, Level)
-	d.do(NewPutChain("x", spec(2)))
-	d.do(d.drop("x", "c"))
-	d.held["c"][0].Foreign = true
-	d.do(d.upload(2, "a", "b"))
-	d.list("c")
-	d.wants("x", "a:ready b:ready c:dropping")
-	d.burn("a", "b")
-	d.list("c")
-	d.wants("x", "")
-	d.list("d")
-	d.wantVersions("none 1:foreign")
+	for _, c := range []struct {
+		level             int
+		foreign           bool
+		holders, versions string
+	}{
+		{Level, true, "", "none 1:foreign"},
+		{Level, false, "", "1"},
+		{feature.ForeignDrop - 1, true, "c:dropping", "none 1:foreign"},
+	} {
+		d := newDisks(t, c.level)
+		d.do(NewPutChain("x", spec(2)))
+		d.do(d.drop("x", "c"))
+		d.held["c"][0].Foreign = c.foreign
+		d.do(d.upload(2, "a", "b"))
+		d.list("c")
+		d.wants("x", "a:ready b:ready c:dropping")
+		d.burn("a", "b")
+		d.list("c")
+		d.wants("x", c.holders)
+		d.list("d")
+		d.wantVersions(c.versions)
+	}
 }
 
 // S30: the newest bytes on c are an upload that did not become the content.

@@ -139,7 +139,8 @@ func (r *run) hasOrphan(first bool) (found bool) {
 			case x.foreign() || x.kept(c.keep, c.copies):
 				found = true
 			case c.task != nil:
-				found = found || x.forgottenBy(c.task)
+				leftByRestore := x.Epoch > c.task.Epoch
+				found = found || leftByRestore || x.forgottenBy(c.task)
 			default:
 				staged = staged || x.Staged
 				found = found || !r.tasks.EmptyReady || (x.SHA256 != "" && !x.Staged)

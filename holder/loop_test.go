@@ -396,6 +396,23 @@ func TestLoopContentOfEarlierClusterBesideEmptyCopy(t *testing.T) {
 	})
 }
 
+// S5: a restore has left a content with a later epoch than the task's. The node never deletes that unasked, so it is in
+// each inventory until the state decides.
+func TestLoopContentAfterItsTask(t *testing.T) {
+	copies := []Copy{{Chain: "a", Epoch: 4, SHA256: "v1"}, {Chain: "a", Epoch: 9, SHA256: "v2"}}
+	inBubble(t, Config{}, copies, func(h *harness) {
+		h.state.only(task("a", placement.Ready, 4, "v1"))
+		h.advance(time.Hour)
+		if n := strings.Count(h.reports.take(), "a 9 ready v2"); n < 50 {
+			t.Errorf("%d inventories in an hour, want at least 50", n)
+		}
+		h.state.set(func(d *placement.Tasks) { d.Keep = []placement.Kept{{Chain: "a", Epoch: 9, SHA256: "v2"}} })
+		h.advance(time.Hour)
+		h.wantReports("")
+		h.wantCalls("")
+	})
+}
+
 // The copy of a deleted chain is reported within seconds, not with the next regular
 // inventory.
 func TestLoopTaskDisappears(t *testing.T) {

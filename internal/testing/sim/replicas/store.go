@@ -89,6 +89,8 @@ func (n *node) hasStray(tasks *placement.Tasks) (found bool) {
 			isEmpty := func(t placement.Task) bool {
 				return t.Chain == c.Chain && t.Phase == placement.Ready && t.Content == nil && t.Epoch != c.Epoch
 			}
+			isEarlier := func(t placement.Task) bool { return t.Chain == c.Chain && t.Epoch < c.Epoch }
+			found = found || slices.ContainsFunc(tasks.List, isEarlier)
 			found = found || (c.SHA256 != "" && slices.ContainsFunc(tasks.List, isEmpty))
 		case tasks.EmptyReady && c.Staged:
 			n.waited[c]++

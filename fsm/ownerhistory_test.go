@@ -13,8 +13,27 @@ var service = placement.Capabilities{{Key: placement.CapabilityOwner, Text: "yes
 // changes names operations of one item that changed an owner.
 var changes = map[string]string{"*fsm.GrantOwners": "granted", "*fsm.ReleaseOwners": "released"}
 
+// handOver returns a hand-over that fits the state, or nil. Few states allow one, so a blind draw seldom finds it.
+func (h history) handOver() fsm.Body {
+	for _, id := range []placement.ChainID{"c0", "c1", "c2"} {
+		c, o := h.v.Chain(id), h.v.Owner(id)
+		if c == nil || o == nil || o.Vacant() || o.Yielding != "" {
+			continue
+		}
+		for _, next := range c.Holders {
+			if next.Node != o.Node && h.v.MayOwn(c, next.Node).OK() {
+				return &fsm.HandOver{Chain: c.ID, To: next.Node, Cause: placement.YieldOperator}
+			}
+		}
+	}
+	return nil
+}
+
 // ownership draws an operation about owners.
 func (h history) ownership() fsm.Body {
+	if b := h.handOver(); b != nil && rapid.Bool().Draw(h.T, "hand over") {
+		return b
+	}
 	id, n := h.chain(), h.node()
 	c, o := h.v.Chain(id), h.v.Owner(id)
 	if c != nil && !c.Spec.Owned {

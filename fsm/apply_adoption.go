@@ -245,24 +245,6 @@ func (t *tx) noteAbandonedCopy(c *placement.Chain, h *placement.Holder) {
 	}
 }
 
-// noteLastResort is called before the chain adopts s. If that is an abandoned first copy, the chain goes on without
-// the data of its other copies. Should one of them turn up again, it must not count as surplus. The same holds if the
-// chain later goes back to such a copy.
-func (t *tx) noteLastResort(c *placement.Chain, s UnlistedCopy) {
-	if s.SHA256 == "" && (s.isAbandoned(c) || t.precedesLastResort(c, s)) {
-		p := t.versions.cloneOf(c.ID)
-		p.lastResort = t.rev
-		t.versions.set(p)
-	}
-}
-
-// precedesLastResort reports whether the copy may have data that its chain lost; see noteLastResort. c may be nil.
-func (t *tx) precedesLastResort(c *placement.Chain, s UnlistedCopy) bool {
-	at := t.versions.of(s.Chain).lastResort
-	return c != nil && at != 0 && placement.Revision(s.Epoch) <= at && !s.isAbandoned(c) &&
-		!s.isOfDeletedChain(t.tombstones)
-}
-
 // precedesAdoption reports whether a late inventory lists the foreign copy s, but not yet the holder's copy that the
 // node has made of it since. If the state recorded s again, it would count on a copy that is gone.
 func (t *tx) precedesAdoption(b *placement.Report, s UnlistedCopy, c *placement.Chain) bool {

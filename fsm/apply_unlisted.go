@@ -19,16 +19,12 @@ type tombstones = tree[placement.ChainID, Tombstone]
 type copyClassifier struct {
 	*placement.View
 	tombstones tombstones
-	unlisted   unlistedCopies
 }
 
 func (s *state) copyClassifier() copyClassifier {
-	return copyClassifier{new(s.liveView()), s.tombstones, s.unlisted}
+	return copyClassifier{new(s.liveView()), s.tombstones}
 }
-
-func (v *View) copyClassifier() copyClassifier {
-	return copyClassifier{&v.View, v.tombstones, v.unlisted}
-}
+func (v *View) copyClassifier() copyClassifier { return copyClassifier{&v.View, v.tombstones} }
 
 // isOfDeletedChain reports whether the copy belongs to a deleted chain.
 func (s UnlistedCopy) isOfDeletedChain(all tombstones) bool {
@@ -53,9 +49,6 @@ func (e copyClassifier) classify(c *placement.Chain, s UnlistedCopy, old CopyVer
 	}
 	live := e.LiveCount(c)
 	fits := s.countsAsCurrent(c, old) && (old == CopyAdopt || !e.mayDifferFromHolders(c, s))
-	if s.isAbandoned(c) && s.SHA256 == "" { // even if an earlier adoption has begun, and failed
-		fits = e.isLastResort(c)
-	}
 	if live < c.Spec.Desired && fits && (live == 0 || mayKeepCopyOn(e.View, c, s.Node)) {
 		return CopyAdopt
 	}
@@ -163,26 +156,6 @@ func (s UnlistedCopy) countsAsCurrent(c *placement.Chain, verdict CopyVerdict) b
 // node from which the chain has adopted one. For a doubted copy, see mayDifferFromHolders.
 func (s UnlistedCopy) isAbandoned(c *placement.Chain) bool {
 	return c.AbandonedEpoch != 0 && !s.isForeignOrDoubted() && s.Epoch <= c.AbandonedEpoch && s.Node != c.AdoptedNode
-}
-
-// isLastResort reports whether the chain may adopt an abandoned first copy, because no runner lists any other. It may
-// not while a runner's node is away, which may have a copy that was replaced in its absence.
-func (e copyClassifier) isLastResort(c *placement.Chain) bool {
-	if c.Content != nil || len(c.Holders) > 0 {
-		return false
-	}
-	hasData := func(other UnlistedCopy) bool {
-		return !other.isOfDeletedChain(e.tombstones) && other.countsAsCurrent(c, CopyWait)
-	}
-	if slices.ContainsFunc(e.unlisted.ofChain(c.ID), hasData) {
-		return false
-	}
-	allListed := true
-	e.Nodes.Ascend("", func(_ placement.NodeID, n *placement.Node) bool {
-		allListed = !n.HasRunner() || (n.State == placement.NodeAlive && n.Inventoried)
-		return allListed
-	})
-	return allListed
 }
 
 // mayKeepCopyOn reports whether the scheduler would leave a copy of the chain on the node. Adoption checks

@@ -47,8 +47,7 @@ func (t *tx) isDoubted(s, known UnlistedCopy, c *placement.Chain, n *placement.N
 	irreplaceable := t.level >= feature.Unheard && c != nil && c.EverReady && n.HasRunner() &&
 		s.hasContentChainLacks(new(t.liveView()), c) && !s.isOfDeletedChain(t.tombstones) &&
 		(c.Holder(n.ID) == nil || c.Holder(n.ID).Epoch != s.Epoch)
-	forgotten := (!proven && t.isFirstReport(n, s.Epoch)) || t.precedesLastResort(c, s)
-	doubted := known.Doubted || onlyInRunner || irreplaceable || forgotten
+	doubted := known.Doubted || onlyInRunner || irreplaceable || (!proven && t.isFirstReport(n, s.Epoch))
 	return doubted && s.mayBeDoubted(n) && !s.isContentOf(c) && !t.duplicatesVersion(s, c)
 }
 

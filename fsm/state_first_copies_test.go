@@ -2,9 +2,7 @@ package fsm
 
 import (
 	"bytes"
-	"slices"
 	"testing"
-	"time"
 
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -154,129 +152,30 @@ func TestS1SecondFirstCopyOnOneNode(t *testing.T) {
 	r.wantVerdictOnReturn("a", copies[1], CopyAdopt)
 }
 
-// A chain loses its last copy, and only an abandoned first copy is left. The chain adopts it, but not while a node is
-// away that had the data once.
-func TestS1AbandonedFirstCopyIsTheLastResort(t *testing.T) {
-	for survives, want := range map[bool]CopyVerdict{false: CopyAdopt, true: CopyWait} {
-		r := newRig(t, "a", "b", "c", "d", "e")
+// One inventory misses the only copy with the data. If the chain took its abandoned first copy instead, a repair would
+// overwrite that data. So the chain waits until the data is listed again, or an operator chooses.
+func TestS1AbandonedFirstCopyIsAllThatIsListed(t *testing.T) {
+	for _, returns := range []bool{true, false} {
+		r := newRig(t, "a", "b")
 		r.do(NewPutChain("x", spec(1)))
 		r.do(r.assign("x", "a"))
 		first := r.hashlessCopyOn("a")
 		r.loses("a")
-		r.chain("x", spec(2), "b", "c")
+		r.chain("x", spec(2), "b")
 		data := r.hashlessCopyOn("b")
-		r.loses("b")
-		r.do(NewPutChain("x", spec(1)))
-		r.do(r.drop("x", "b"))
-		r.report("c", true) // its copy is gone
-		if holders := r.is("x").Holders; len(holders) > 0 {
-			t.Fatalf("the chain still has the holders %+v", holders)
-		}
+		r.report("b", true)
+		r.wantVerdictOnReturn("a", first, CopyWait)
 
-		r.wantVerdictOnReturn("a", first, CopyWait)
-		r.observe("b", placement.NodeAlive)
-		r.wantVerdictOnReturn("a", first, CopyWait)
-		if survives {
+		if returns {
 			r.wantVerdictOnReturn("b", data, CopyAdopt)
-		} else {
-			r.report("b", true)
+			continue
 		}
-		if asked := r.m.View().Tasks("a").WantInventory; asked == survives {
-			t.Errorf("the data survives: %v; node a is asked for its copies: %v", survives, asked)
+		choice := NewPutChain("x", spec(2))
+		choice.From = "a"
+		r.do(choice)
+		r.ready("x", "a")
+		if live := r.m.View().LiveCount(r.is("x")); live != 1 {
+			t.Errorf("the chain has %d live copies after the operator's choice, want 1", live)
 		}
-		r.wantVerdictOnReturn("a", first, want)
-	}
-}
-
-// adoptLastResort lets one inventory of b miss the only copy of x, so that the chain adopts the abandoned first copy on
-// a. It returns the copy on b.
-func (r *rig) adoptLastResort(desired int) placement.ReportItem {
-	r.Helper()
-	r.do(NewPutChain("x", spec(1)))
-	r.do(r.assign("x", "a"))
-	first := r.hashlessCopyOn("a")
-	r.loses("a")
-	r.chain("x", spec(desired), "b")
-	data := r.hashlessCopyOn("b")
-	r.report("b", true)
-	r.wantVerdictOnReturn("a", first, CopyAdopt)
-	r.ready("x", "a")
-	return data
-}
-
-// The data must be kept when it turns up again, whether the chain has enough copies or not.
-func TestS1DataTurnsUpAfterTheLastResort(t *testing.T) {
-	for _, desired := range []int{1, 2} {
-		r := newRig(t, "a", "b", "c")
-		data := r.adoptLastResort(desired)
-		if err := r.m.Restore(bytes.NewReader(r.bytes())); err != nil {
-			t.Fatal(err)
-		}
-
-		r.wantVerdictOnReturn("b", data, CopyWait)
-		if kept := r.m.View().unlisted.onNode("b", "x"); len(kept) != 1 || !kept[0].Unadopted() {
-			t.Errorf("desired %d: node b has %+v, want an orphan", desired, kept)
-		}
-	}
-}
-
-// A copy that is made after the last resort is surplus as usual. If the chain goes back to the earlier data, it is not.
-func TestS1CopiesAfterTheLastResort(t *testing.T) {
-	r := newRig(t, "a", "b", "c")
-	earlier := r.adoptLastResort(1)
-	later := r.hashlessCopyOn("a")
-	r.wantVerdictOnReturn("c", later, CopyDiscard)
-
-	r.report("a", true) // one inventory misses the copy
-	r.wantVerdictOnReturn("b", earlier, CopyAdopt)
-	r.ready("x", "b")
-	r.wantVerdictOnReturn("a", later, CopyWait)
-}
-
-// Deleting a chain also ends the data from before its last resort, even if the chain is undeleted.
-func TestS1DeletionAfterTheLastResort(t *testing.T) {
-	r := newRig(t, "a", "b", "c", "d")
-	data := r.adoptLastResort(1)
-	r.do(&DeleteChain{Chain: "x"})
-	r.do(&UndeleteChain{Chain: "x"})
-	r.chain("x", spec(2), "c")
-
-	r.wantVerdictOnReturn("b", data, CopyDiscard)
-}
-
-// The adoption of one abandoned first copy fails, and the chain takes another. The former must not join it.
-func TestS1OnlyOneLastResort(t *testing.T) {
-	r := newRig(t, "a", "b", "c", "d", "e")
-	first := r.callOffFirstCopies()
-	r.chain("x", spec(2), "c")
-	r.report("c", true) // its copy is gone
-	r.wantVerdictOnReturn("a", first["a"], CopyWait)
-	r.wantVerdictOnReturn("b", first["b"], CopyAdopt)
-	r.report("b", false, placement.ReportItem{
-		Chain: "x", Epoch: r.holder("x", "b").Epoch, Phase: placement.ReportFailed, Error: "busy",
-	})
-	r.wantVerdictOnReturn("a", first["a"], CopyAdopt)
-	r.ready("x", "a")
-	r.pass(time.Hour)
-
-	r.wantVerdictOnReturn("b", first["b"], CopyWait)
-}
-
-// A runner lists an abandoned first copy before a later one with the data. The data must not be left to be deleted.
-func TestS1LastResortBesideTheData(t *testing.T) {
-	r := newRig(t, "a", "b", "c")
-	r.do(NewPutChain("x", spec(1)))
-	r.do(r.assign("x", "a"))
-	first := r.hashlessCopyOn("a")
-	r.loses("a")
-	r.observe("a", placement.NodeAlive)
-	r.report("a", true)
-	r.chain("x", spec(1), "a")
-	data := r.hashlessCopyOn("a")
-	r.report("a", true) // one inventory misses the copy
-	r.report("a", true, first, data)
-
-	if keep := r.m.View().Tasks("a").Keep; !slices.Contains(keep, placement.Kept{Chain: "x", Epoch: data.Epoch}) {
-		t.Errorf("the node keeps %+v, but the data has epoch %d", keep, data.Epoch)
 	}
 }

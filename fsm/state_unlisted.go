@@ -205,7 +205,6 @@ func (t *tx) reconcileUnlisted(b *placement.Report, held []placement.ReportItem,
 				continue // the listed copy itself, an older version, or work in progress
 			}
 		} else if s.Verdict = e.classify(c, s, old); s.Verdict == CopyAdopt && !c.BackedOff(s.Node, t.now) {
-			t.noteLastResort(c, s)
 			t.adoptOnNode(c, b.Node)
 		}
 		t.unlisted.set(s)

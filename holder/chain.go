@@ -21,7 +21,7 @@ type chain struct {
 	keep     []placement.Kept
 	copies   []Copy                 // as last listed, sorted
 	listed   stamp                  // of the listing that returned copies
-	waited   int                    // see reportsUpload
+	waited   int                    // see reportsLingering
 	futile   int                    // jobs that have succeeded since copies last changed
 	job      *job                   // at work; nil = none
 	retry    *retry                 // nil = the last job did not fail

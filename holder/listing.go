@@ -132,32 +132,34 @@ func (r *run) setCopies(c *chain, copies []Copy, at stamp) {
 // regular listing, until the state adopts, keeps or discards them. first says that this is the first listing.
 func (r *run) hasOrphan(first bool) (found bool) {
 	for _, c := range r.chains {
-		staged := false
+		lingers := false
 		for _, x := range c.copies {
 			switch {
 			case x.named(c.keep):
 			case x.foreign() || x.kept(c.keep, c.copies):
 				found = true
 			case c.task != nil:
-				leftByRestore := x.Epoch > c.task.Epoch
-				found = found || leftByRestore || x.forgottenBy(c.task)
+				lingers = lingers || x.Epoch > c.task.Epoch
+				found = found || x.forgottenBy(c.task)
 			default:
-				staged = staged || x.Staged
+				lingers = lingers || x.Staged
 				found = found || !r.tasks.EmptyReady || (x.SHA256 != "" && !x.Staged)
 			}
 		}
-		found = c.reportsUpload(staged, first) || found
+		found = c.reportsLingering(lingers, first) || found
 	}
 	return found
 }
 
-// reportsUpload is called at each regular listing, and reports whether an upload without a task needs an inventory.
-// With EmptyReady, the node has no tasks for ready empty copies, so such an upload is normal until it is committed.
-// It may also stay for long, so it is reported at ever longer intervals. The first inventory of a process is
+// reportsLingering is called at each regular listing, and reports whether a lingering copy needs an inventory. One
+// kind is an upload without a task. With EmptyReady, the node has no tasks for ready empty copies, so such an upload
+// is normal until it is committed. The other kind has a later epoch than its task, as after a restore.
+//
+// Both may stay for long, so they are reported at ever longer intervals. The first inventory of a process is
 // repeated until the state accepts it, so that one is enough.
-func (c *chain) reportsUpload(staged, first bool) bool {
+func (c *chain) reportsLingering(lingers, first bool) bool {
 	switch {
-	case !staged:
+	case !lingers:
 		c.waited = 0
 	case first:
 		c.waited = -1

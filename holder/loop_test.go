@@ -396,18 +396,25 @@ func TestLoopContentOfEarlierClusterBesideEmptyCopy(t *testing.T) {
 	})
 }
 
-// S5: a restore has left a content with a later epoch than the task's. The node never deletes that unasked, so it is in
-// each inventory until the state decides.
+// S5: a restore has left a content with a later epoch than the task's. The node never deletes that unasked, so it lists
+// it until the state decides. That may take days, so the intervals grow.
 func TestLoopContentAfterItsTask(t *testing.T) {
 	copies := []Copy{{Chain: "a", Epoch: 4, SHA256: "v1"}, {Chain: "a", Epoch: 9, SHA256: "v2"}}
 	inBubble(t, Config{}, copies, func(h *harness) {
+		keep := func(d *placement.Tasks) { d.Keep = []placement.Kept{{Chain: "a", Epoch: 9, SHA256: "v2"}} }
 		h.state.only(task("a", placement.Ready, 4, "v1"))
+		h.state.set(keep)
 		h.advance(time.Hour)
-		if n := strings.Count(h.reports.take(), "a 9 ready v2"); n < 50 {
-			t.Errorf("%d inventories in an hour, want at least 50", n)
+		h.reports.take()
+
+		h.state.set(func(d *placement.Tasks) { d.Keep = nil })
+		h.advance(24 * time.Hour)
+		if n := strings.Count(h.reports.take(), "a 9 ready v2"); n < 5 || n > 15 {
+			t.Errorf("%d inventories in a day, want 5 to 15", n)
 		}
-		h.state.set(func(d *placement.Tasks) { d.Keep = []placement.Kept{{Chain: "a", Epoch: 9, SHA256: "v2"}} })
-		h.advance(time.Hour)
+
+		h.state.set(keep)
+		h.advance(48 * time.Hour)
 		h.wantReports("")
 		h.wantCalls("")
 	})

@@ -56,9 +56,7 @@ func (n *node) hasOrphan(d placement.Tasks) bool {
 			return t.Chain == c.Chain && t.Phase == placement.Ready && t.Content == nil && t.Epoch > c.Epoch
 		}
 		named := slices.Contains(d.Keep, placement.Kept{Chain: c.Chain, Epoch: c.Epoch, SHA256: c.SHA256})
-		isEarlier := func(t placement.Task) bool { return t.Chain == c.Chain && t.Epoch < c.Epoch }
-		unaccounted := (c.SHA256 != "" && slices.ContainsFunc(d.List, isEmpty)) || slices.ContainsFunc(d.List, isEarlier)
-		return !c.Foreign && !named && unaccounted
+		return c.SHA256 != "" && !c.Foreign && !named && slices.ContainsFunc(d.List, isEmpty)
 	}
 	return slices.ContainsFunc(n.disk, forgotten) || slices.ContainsFunc(n.untasked(d), func(c holder.Copy) bool {
 		return !d.EmptyReady || c.Foreign || c.SHA256 != "" && !c.Staged

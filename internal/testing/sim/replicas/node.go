@@ -47,7 +47,7 @@ type node struct {
 	files    []holder.Copy        // if it has none
 	origins  origin.Record        // of the files in a built-in store
 	clusters []string             // the ids in its data directory, the present one first
-	waited   map[holder.Copy]uint // how often in a row it has found an upload without a task
+	waited   map[holder.Copy]uint // how often in a row it has found a copy that lingers
 	tasks    []placement.Task     // of its last turn
 	left     bool                 // a task has ended, and has left a file
 	listAt   time.Duration        // when it next looks for files that need a verdict

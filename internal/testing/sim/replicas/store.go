@@ -85,21 +85,29 @@ func (n *node) hasStray(tasks *placement.Tasks) (found bool) {
 		case c.Foreign || slices.ContainsFunc(tasks.Keep, sameBytes):
 			found = true
 		case hasTask(tasks, c.Chain):
-			n.waited[c] = 0
 			isEmpty := func(t placement.Task) bool {
 				return t.Chain == c.Chain && t.Phase == placement.Ready && t.Content == nil && t.Epoch != c.Epoch
 			}
 			isEarlier := func(t placement.Task) bool { return t.Chain == c.Chain && t.Epoch < c.Epoch }
-			found = found || slices.ContainsFunc(tasks.List, isEarlier)
+			if slices.ContainsFunc(tasks.List, isEarlier) {
+				found = n.reportsLingering(c) || found
+			} else {
+				n.waited[c] = 0
+			}
 			found = found || (c.SHA256 != "" && slices.ContainsFunc(tasks.List, isEmpty))
 		case tasks.EmptyReady && c.Staged:
-			n.waited[c]++
-			found = found || (n.waited[c] >= 2 && bits.OnesCount(n.waited[c]) == 1)
+			found = n.reportsLingering(c) || found
 		default:
 			found = found || !tasks.EmptyReady || c.SHA256 != ""
 		}
 	}
 	return found
+}
+
+// reportsLingering counts a listing that has found c, and reports true at ever longer intervals.
+func (n *node) reportsLingering(c holder.Copy) bool {
+	n.waited[c]++
+	return n.waited[c] >= 2 && bits.OnesCount(n.waited[c]) == 1
 }
 
 func hasTask(tasks *placement.Tasks, id placement.ChainID) bool {

@@ -480,3 +480,45 @@ func TestS30KeepsDiscardedCopyThatIsTheNewestLeft(t *testing.T) {
 	d.list("d")
 	d.wantKept("d", 2)
 }
+
+// lateInventory returns the node's present inventory, for a test to commit later.
+func (d *disks) lateInventory(n placement.NodeID) *Report {
+	v := d.m.View()
+	return &Report{
+		Node: n, Lineage: v.Lineage, Incarnation: v.Node(n).Incarnation, Inventory: true,
+		Items: slices.Clone(d.held[n]), Revision: v.Revision,
+	}
+}
+
+// S30: an inventory is committed after its node has reported that it deleted a copy. The chain must not go forward to
+// that copy.
+func TestS30DoesNotGoForwardOnStaleInventory(t *testing.T) {
+	d := newDisks(t, Level)
+	d.do(d.upload(2, "a", "b"))
+	d.recoverFrom(beforeX(t))
+	d.list("a", "b", "c", "d")
+	late := d.lateInventory("a")
+	d.do(&PurgeOrphan{Node: "a", Chain: "x"})
+	d.do(&PurgeOrphan{Node: "b", Chain: "x"})
+	d.report("a", false, placement.ReportItem{Chain: "x", Epoch: d.held["a"][0].Epoch, Phase: placement.ReportDropped})
+	d.do(NewPutChain("x", spec(3)))
+
+	d.do(late)
+	if got := d.is("x").SHA256(); got != sha(1) {
+		t.Errorf("the chain has %s, want %s", got, sha(1))
+	}
+}
+
+// S30: a search notes a version in a stale inventory, or it would give up if that node went down.
+func TestS30SearchNotesStaleInventory(t *testing.T) {
+	d := newDisks(t, Level)
+	late := d.lateInventory("c")
+	d.do(d.upload(2, "a", "b"))
+	d.list("c")
+	d.burn("a", "b")
+
+	d.do(late)
+	d.observe("c", placement.NodeDead)
+	d.list("d")
+	d.wantVersions("lost[c] 1:found")
+}

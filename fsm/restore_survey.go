@@ -262,6 +262,10 @@ func (t *tx) findChainVersions(
 	gone := func(v *Version, at VersionCopy) bool { return v.Kept <= b.Revision && missing(v, at) }
 	changed = t.forgetKeptCopies(p, gone) || changed
 	changed = t.forgetAutoKeptCopies(p, n.ID) || changed
+	// A node may have deleted a copy since it took a stale inventory, unless it is awaited. A search records the copy
+	// all the same: that makes the node keep it, and the search wait for the node.
+	mayBeGone := t.level >= feature.Discarded && t.isStaleInventory(b) && !t.versions.awaitsInventory(n) &&
+		p.searchSince == 0
 	var foreign []Version
 	for i := range items {
 		item := &items[i]
@@ -278,8 +282,10 @@ func (t *tx) findChainVersions(
 				*known, changed = at, true // the same bytes were stored again
 			}
 		case c != nil && t.isRecoveryCandidate(p, c, n, item):
-			t.keepFoundCopy(p, c, item, at, items)
-			changed = true
+			if !mayBeGone {
+				t.keepFoundCopy(p, c, item, at, items)
+				changed = true
+			}
 		case c == nil && p.lastDeletedIndex() >= 0 && k < 0 && p.inLostRange(n, at): // keep it with the deleted chain
 			expires := p.versions[p.lastDeletedIndex()].Expires
 			if t.level >= placement.KeptDataLevel {

@@ -73,7 +73,7 @@ const (
 	Relisted  = 15 // a node lists its copies again if other content cancels its adoption
 	Revived   = 15 // using a deleted database's data again undoes that deletion
 	Unadopted = 15 // an undelete or restore takes the orphans that its chain had not finished adopting
-	Discarded = 15 // a chain does not go forward to a copy that its node is deleting
+	Discarded = 15 // a chain does not go forward to a copy that its node is deleting, or has deleted
 
 	ForeignDrop  = 15 // a search for a version ends the drop of a copy that has become foreign
 	MajorityZone = 15 // the state says which zone had most of the votes before a voter stopped

@@ -69,7 +69,7 @@ func encoded(m *fsm.Machine) ([]byte, error) {
 // contentKept checks the invariant acked-is-kept on the simulated disks.
 func (w *World) contentKept() error {
 	for _, c := range w.chains() {
-		if c.Content != nil && !w.excused(c) && w.gone(c) {
+		if c.Content != nil && !w.excused(c) && w.gone(c) && !w.countsOnUnreadCopy(c) {
 			return fmt.Errorf("acked-is-kept: the content of chain %s, version %d, is on no disk: %.8s;%s",
 				c.ID, c.Content.Version, c.SHA256(), w.onDisks(c.ID))
 		}

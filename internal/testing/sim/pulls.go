@@ -129,15 +129,26 @@ func (n *node) own(a *placement.Task) *holder.Copy {
 
 // setAside removes a copy that turns out to have other bytes when it is read.
 func (n *node) setAside(id placement.ChainID, sha string) {
-	w, before := n.w, len(n.disk)
-	n.disk = slices.DeleteFunc(n.disk, func(c holder.Copy) bool { return c.Chain == id && c.SHA256 == sha && n.wrong[c] })
-	n.seen = nil
-	// Nobody had read this copy, so a new chain may have adopted it, or a restored one gone back to it. The removal of
-	// a last good copy is caught by drop.
-	if c := w.Machine.View().Chain(id); len(n.disk) < before && c != nil && c.SHA256() == sha && w.gone(c) &&
-		!slices.ContainsFunc(c.Holders, func(h placement.Holder) bool { return h.Phase == placement.Ready }) {
+	w := n.w
+	if c := w.Machine.View().Chain(id); c != nil && c.SHA256() == sha && w.gone(c) && n.hasUnreadCopy(c) {
 		w.lostDisks[id] = true
 	}
+	n.disk = slices.DeleteFunc(n.disk, func(c holder.Copy) bool { return c.Chain == id && c.SHA256 == sha && n.wrong[c] })
+	n.seen = nil
+}
+
+// hasUnreadCopy reports whether the chain has no ready holder, and the node has its content with wrong bytes. Nobody
+// has read that copy, so a new chain may have adopted it, or a restored one gone back to it. The removal of a last
+// good copy is caught by drop.
+func (n *node) hasUnreadCopy(c *placement.Chain) bool {
+	isWrong := func(x holder.Copy) bool { return x.Chain == c.ID && x.SHA256 == c.SHA256() && n.wrong[x] }
+	isReady := func(h placement.Holder) bool { return h.Phase == placement.Ready }
+	return slices.ContainsFunc(n.disk, isWrong) && !slices.ContainsFunc(c.Holders, isReady)
+}
+
+// countsOnUnreadCopy reports whether any node has such a copy.
+func (w *World) countsOnUnreadCopy(c *placement.Chain) bool {
+	return slices.ContainsFunc(w.nodes, func(n *node) bool { return n.hasUnreadCopy(c) })
 }
 
 // transfer makes the copy, if it can be made.

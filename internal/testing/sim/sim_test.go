@@ -46,6 +46,11 @@ func TestSim(t *testing.T) {
 	}
 }
 
+// A new chain adopts a copy with wrong bytes. That is no loss, even if the check comes before the node has read it.
+func TestUnreadCopyIsNoLoss(t *testing.T) {
+	mustSimulate(t, Options{Judged: true}, []uint64{3801219492164523293})
+}
+
 // With a node as the leader, each of its verdicts must follow from a fault, lasting faults must be found, and every
 // kind of verdict must occur. It takes a quarter of the seeds that TestSim is asked for.
 func TestSimVerdicts(t *testing.T) {

@@ -154,6 +154,20 @@ func TestS30SearchBesideForeignDrop(t *testing.T) {
 	}
 }
 
+// S30: the foreign copy that a node is to drop has the content that is lost. A search does not end that drop, and the
+// chain gets its content back from the copy.
+func TestS30SearchBesideForeignDropOfTheContent(t *testing.T) {
+	d := newDisks(t, Level)
+	d.do(NewPutChain("x", spec(2)))
+	d.do(d.drop("x", "c"))
+	d.held["c"][0].Foreign = true
+	d.burn("a", "b")
+	d.list("c")
+	d.wants("x", "c:dropping")
+	d.list("d", "c")
+	d.wantVersions("1")
+}
+
 // S30: the newest bytes on c are an upload that did not become the content.
 func TestS30NeverARefusedUpload(t *testing.T) {
 	for name, fail := range map[string]func(d *disks){

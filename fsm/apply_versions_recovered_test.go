@@ -522,3 +522,24 @@ func TestS30SearchNotesStaleInventory(t *testing.T) {
 	d.list("d")
 	d.wantVersions("lost[c] 1:found")
 }
+
+// S30: a node's first inventory after a recovery has two parts, and the node deletes another chain's copy in between.
+// That makes the second part stale, but the newer content in it still counts.
+func TestS30NotesStaleInventoryOfAwaitedNode(t *testing.T) {
+	d := newDisks(t, Level)
+	saved := d.bytes()
+	d.do(d.upload(2, "a", "b"))
+	d.recoverFrom(saved)
+	first, second := d.lateInventory("a"), d.lateInventory("a")
+	first.Until, second.After = "w", "w"
+	first.Items = []placement.ReportItem{{Chain: "w", Epoch: 3, Phase: placement.ReportReady, SHA256: sha(9)}}
+	d.do(first)
+	d.do(&PurgeOrphan{Node: "a", Chain: "w"})
+	d.report("a", false, placement.ReportItem{Chain: "w", Epoch: 3, Phase: placement.ReportDropped})
+	if listed := d.m.View().Node("a").Listed; second.Revision >= listed {
+		t.Fatalf("the second part is not stale: it has revision %d, and the node %d", second.Revision, listed)
+	}
+
+	d.do(second)
+	d.wantVersions("2 1:replaced")
+}

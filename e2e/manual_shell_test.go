@@ -48,9 +48,12 @@ type pageJob struct {
 }
 
 // shellSetup makes the shell stop all of its processes when its input ends, also if the test is killed.
+// SIGTERM needs a trap of its own. Without one, it would kill a shell that has just entered the trap for EXIT.
 const shellSetup = `
 stop_dev() { kill $dev_pid; while kill -0 $dev_pid; do sleep 0.05; done; dev_pid=; } 2>/dev/null
-trap 'trap "" TERM; kill -CONT 0; kill 0; stop_dev; wait' EXIT
+stop_all() { trap "" TERM; kill -CONT 0; kill 0; stop_dev; wait; }
+trap stop_all EXIT
+trap 'stop_all; exit' TERM
 set -o pipefail
 `
 
@@ -396,4 +399,28 @@ func (p pagePorts) toPage(text string) string {
 		}
 		return found
 	})
+}
+
+// The end of the input and SIGTERM both stop the shell. It must wait for the cluster even if they coincide,
+// because the page's directory is deleted next.
+func TestPageShellWaitsForTheCluster(t *testing.T) {
+	t.Parallel()
+	sh := newPageShell(t, "", nil)
+	const script = `
+mkfifo started
+(trap 'trap "" TERM; sleep 0.5; touch stopped; exit' TERM; echo >started; while sleep 0.05; do :; done) &
+dev_pid=$!; disown
+cat started
+
+# This sends the signal just before the shell would ignore it.
+trap() { unset -f trap; kill $$; trap "$@"; }`
+	if code, _, log := sh.run(pageStep{}, script); code != 0 {
+		t.Fatalf("the script has failed: %s", sh.read(log, 0))
+	}
+
+	sh.check(sh.input.Close())
+	_ = sh.bash.Wait() // the signal may set its exit code
+	if _, err := os.Stat(sh.path("home/stopped")); err != nil {
+		t.Fatalf("the shell has ended before the cluster: %v", err)
+	}
 }

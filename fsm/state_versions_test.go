@@ -168,6 +168,29 @@ func TestS30SearchBesideForeignDropOfTheContent(t *testing.T) {
 	d.wantVersions("1")
 }
 
+// S1 and S30: a search ends only the drop of a foreign copy. The holders that look like one stay.
+func TestS30SearchKeepsOtherHolders(t *testing.T) {
+	t.Run("the drop of an own copy without a hash", func(t *testing.T) {
+		d := newDisks(t, Level)
+		d.do(NewPutChain("x", spec(2)))
+		d.do(d.drop("x", "c"))
+		d.do(d.upload(2, "a", "b"))
+		d.held["c"][0].SHA256 = ""
+		d.burn("a", "b")
+		d.list("c")
+		d.wants("x", "c:dropping")
+	})
+	t.Run("a pull beside a foreign copy with the same epoch", func(t *testing.T) {
+		d := newDisks(t, Level)
+		d.do(d.upload(2, "a", "b"))
+		d.held["c"][0].Foreign = true
+		d.held["c"][0].Epoch = d.holder("x", "c").Epoch
+		d.burn("a", "b")
+		d.list("c")
+		d.wants("x", "c:pulling repair(→c pulling)")
+	})
+}
+
 // S30: the newest bytes on c are an upload that did not become the content.
 func TestS30NeverARefusedUpload(t *testing.T) {
 	for name, fail := range map[string]func(d *disks){

@@ -2,6 +2,9 @@ module github.com/holdfast-cluster/holdfast
 
 go 1.26.0
 
+// The go command and gofumpt must not walk through bin: they fail if a make beside them deletes a directory there.
+ignore ./bin
+
 // Four modules of HashiCorp are held back, so that importers can use old or new ones. `make modules`
 // tests that. raft v1.8.0 and memberlist v0.7.0 need a go-metrics without the package compat.
 //   - raft-boltdb v2.3.1 and serf v0.10.2 import compat. Requiring them would break every importer

@@ -1,44 +1,24 @@
 package route_test
 
 import (
-	"encoding/json"
+	"context"
 	"fmt"
-	"net/http"
-	"net/http/httptest"
+	"slices"
 	"testing"
+	"time"
 
+	"github.com/holdfast-cluster/holdfast/agent"
 	"github.com/holdfast-cluster/holdfast/api"
-	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/holder"
 	"github.com/holdfast-cluster/holdfast/route"
+	"github.com/holdfast-cluster/holdfast/testcluster"
 )
 
 // BenchmarkLookup looks up one of 1,000 chains, from all cores.
 func BenchmarkLookup(b *testing.B) {
-	list := api.ChainList{}
-	for i := range 1000 {
-		c := api.Chain{ID: fmt.Sprintf("tenant-%d", i), Owner: &api.Owner{Node: "n1", Address: "10.0.0.1:80"}}
-		for n := range 3 {
-			c.Holders = append(c.Holders, api.Holder{Node: fmt.Sprint("n", n), Address: fmt.Sprintf("10.0.0.%d:80", n), Live: true})
-		}
-		list.Chains = append(list.Chains, c)
-	}
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Query().Has("since") {
-			<-r.Context().Done()
-			return
-		}
-		json.NewEncoder(w).Encode(list)
-	}))
-	defer server.Close()
-	c, err := client.New([]string{server.URL})
-	if err != nil {
-		b.Fatal(err)
-	}
-	dir, err := route.Open(b.Context(), c, route.Options{})
-	if err != nil {
-		b.Fatal(err)
-	}
-	defer dir.Close()
+	slots := route.Slots("tenant", 1000)
+	chains := slots.Chains()
+	dir := closedDirectory(b, slots)
 	for name, look := range map[string]func(string) bool{
 		"owner":   func(chain string) bool { _, ok := dir.Owner(chain); return ok },
 		"holders": func(chain string) bool { return len(dir.Holders(chain)) == 3 },
@@ -47,11 +27,45 @@ func BenchmarkLookup(b *testing.B) {
 			b.ReportAllocs()
 			b.RunParallel(func(pb *testing.PB) {
 				for i := 0; pb.Next(); i++ {
-					if !look(list.Chains[i%1000].ID) {
+					if !look(chains[i%len(chains)]) {
 						b.Error("not found")
+						return
 					}
 				}
 			})
 		})
 	}
+}
+
+// closedDirectory returns a directory that knows the owner and three copies of each chain. Its cluster has stopped,
+// and so takes no processor time from the lookups.
+func closedDirectory(b *testing.B, slots route.SlotMap) *route.Directory {
+	cluster := testcluster.Start(b, testcluster.Options{Config: func(i int, cfg *agent.Config) {
+		cfg.ServiceAddr = address(fmt.Sprint("s", i))
+		cfg.Own = func(ctx context.Context, o holder.Ownership) error {
+			select {
+			case <-o.Yield:
+			case <-ctx.Done():
+			}
+			return nil
+		}
+	}})
+	if err := slots.Create(b.Context(), cluster.Client(), api.Spec{Desired: new(3), Owned: new(true)}); err != nil {
+		b.Fatal(err)
+	}
+	dir, err := route.Open(b.Context(), cluster.Client(), route.Options{})
+	if err != nil {
+		b.Fatal(err)
+	}
+	cluster.WaitFor("an owner and three copies of each chain", 5*time.Minute, func() bool {
+		return !slices.ContainsFunc(slots.Chains(), func(chain string) bool {
+			_, owned := dir.Owner(chain)
+			return !owned || len(dir.Holders(chain)) != 3
+		})
+	})
+	dir.Close()
+	for _, i := range cluster.Nodes() {
+		cluster.Kill(i)
+	}
+	return dir
 }

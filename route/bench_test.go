@@ -1,15 +1,11 @@
 package route_test
 
 import (
-	"context"
-	"fmt"
 	"slices"
 	"testing"
 	"time"
 
-	"github.com/holdfast-cluster/holdfast/agent"
 	"github.com/holdfast-cluster/holdfast/api"
-	"github.com/holdfast-cluster/holdfast/holder"
 	"github.com/holdfast-cluster/holdfast/route"
 	"github.com/holdfast-cluster/holdfast/testcluster"
 )
@@ -40,16 +36,7 @@ func BenchmarkLookup(b *testing.B) {
 // closedDirectory returns a directory that knows the owner and three copies of each chain. Its cluster has stopped,
 // and so takes no processor time from the lookups.
 func closedDirectory(b *testing.B, slots route.SlotMap) *route.Directory {
-	cluster := testcluster.Start(b, testcluster.Options{Config: func(i int, cfg *agent.Config) {
-		cfg.ServiceAddr = address(fmt.Sprint("s", i))
-		cfg.Own = func(ctx context.Context, o holder.Ownership) error {
-			select {
-			case <-o.Yield:
-			case <-ctx.Done():
-			}
-			return nil
-		}
-	}})
+	cluster := testcluster.Start(b, testcluster.Options{Config: withService})
 	if err := slots.Create(b.Context(), cluster.Client(), api.Spec{Desired: new(3), Owned: new(true)}); err != nil {
 		b.Fatal(err)
 	}

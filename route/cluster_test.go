@@ -31,20 +31,23 @@ type live struct {
 	slots   route.SlotMap
 }
 
+// withService gives node i the address of its service, and lets it own chains until it is asked to yield.
+func withService(i int, cfg *agent.Config) {
+	cfg.ServiceAddr = address(fmt.Sprint("s", i))
+	cfg.Own = func(ctx context.Context, o holder.Ownership) error {
+		select {
+		case <-o.Yield:
+		case <-ctx.Done():
+		}
+		return nil
+	}
+}
+
 // startLive starts three nodes that own eight chains.
 func startLive(t *testing.T) *live {
 	t.Helper()
 	l := &live{t: t, net: simnet.New(1), servers: map[int]*http.Server{}, slots: route.Slots("t", 8)}
-	l.Cluster = testcluster.Start(t, testcluster.Options{Config: func(i int, cfg *agent.Config) {
-		cfg.ServiceAddr = address(fmt.Sprint("s", i))
-		cfg.Own = func(ctx context.Context, o holder.Ownership) error {
-			select {
-			case <-o.Yield:
-			case <-ctx.Done():
-			}
-			return nil
-		}
-	}})
+	l.Cluster = testcluster.Start(t, testcluster.Options{Config: withService})
 	caller := l.net.Host("caller", "10.0.0.9")
 	l.web = &http.Transport{DialContext: func(ctx context.Context, _, address string) (net.Conn, error) { return caller.Dial(ctx, address) }}
 	for _, i := range l.Nodes() {

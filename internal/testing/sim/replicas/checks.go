@@ -33,7 +33,7 @@ func (h *history) keeps(s *server) bool {
 }
 
 // heir returns the copy with which a chain goes on after a grant, or nil. That is the chosen one, unless it has lost
-// its data since its seal. It then cannot lead, and a member that has every confirmed write takes its place.
+// its data since its seal. It then cannot lead, and the member with the highest position takes its place.
 func (w *World) heir(op *fsm.GrantPrimary) *server {
 	r := w.Machine.View().Replication(op.Chain)
 	data := holder.Replica{Chain: op.Chain, ID: r.ID}
@@ -41,12 +41,17 @@ func (w *World) heir(op *fsm.GrantPrimary) *server {
 	if op.AllowLoss || (chosen != nil && !chosen.blank) {
 		return chosen
 	}
+	var best *server
 	for _, m := range r.Members {
-		if s := w.node(m.Node).server(data); s != nil && !s.blank && w.history(r.ID).keeps(s) {
-			return s
+		s := w.node(m.Node).server(data)
+		if s == nil || s.blank {
+			continue
+		}
+		if best == nil || s.position().Compare(*best.position()) > 0 {
+			best = s
 		}
 	}
-	return chosen
+	return best
 }
 
 // granted follows a grant.

@@ -127,33 +127,50 @@ func TestChosenCopyIsLostBeforeItsGrant(t *testing.T) {
 	}
 }
 
-// The check counts on another member only if the chosen copy is lost, and that member has every confirmed write.
-func TestHeirHasConfirmedWrites(t *testing.T) {
+// R1: more members than the chain's acks lose their data, and the chosen one is among them. A copy that had left the
+// members is dropped, and the remaining member has all its writes.
+func TestMostMembersAreLostBeforeGrant(t *testing.T) {
+	if err := New(Options{Seed: 765796380096213609}).Run(); err != nil {
+		t.Error(err)
+	}
+}
+
+// After a grant, the check counts on another member only if the chosen copy is lost, and only for the writes that this
+// member has.
+func TestDropNeedsHeirWithItsWrites(t *testing.T) {
 	intact := func(*server) {}
-	behind := func(s *server) { s.log = s.log[:1] }
+	behind := func(s *server) { s.log = s.log[:2] }
 	diskLost := func(s *server) { s.node.loseDisk() }
+	memoryLost := (*server).restart
 	for _, test := range []struct {
-		name           string
-		chosen, others func(*server)
-		allowLoss      bool
-		wantOther      bool
+		name                           string
+		chosen, second, third, dropped func(*server)
+		allowLoss                      bool
+		wantAllowed                    bool
 	}{
-		{"memory lost", (*server).restart, intact, false, true},
-		{"disk lost", diskLost, intact, false, true},
-		{"a wrong choice", behind, intact, false, false},
-		{"no member has the writes", diskLost, behind, false, false},
-		{"an operator's choice", (*server).restart, intact, true, false},
+		{"memory lost", memoryLost, intact, intact, intact, false, true},
+		{"disk lost", diskLost, intact, intact, intact, false, true},
+		{"the second member is ahead", diskLost, intact, behind, intact, false, true},
+		{"the third member is ahead", diskLost, behind, intact, intact, false, true},
+		{"the last member has the dropped writes", memoryLost, memoryLost, behind, behind, false, true},
+		{"no member has the dropped writes", diskLost, behind, behind, intact, false, false},
+		{"all members are lost", memoryLost, memoryLost, diskLost, behind, false, false},
+		{"a wrong choice", behind, intact, intact, intact, false, false},
+		{"an operator's choice", memoryLost, intact, intact, intact, true, false},
 	} {
 		w := calm(t, 1, placement.SilenceStop)
 		w.durable = false
-		servers := w.servers("a")
-		test.chosen(servers[0])
-		for _, s := range servers[1:] {
-			test.others(s)
-		}
-		heir := w.heir(&fsm.GrantPrimary{Chain: "a", Node: servers[0].node.id, AllowLoss: test.allowLoss})
-		if other := heir != nil && heir != servers[0]; other != test.wantOther {
-			t.Errorf("%s: another member counts: %v, want %v", test.name, other, test.wantOther)
+		members := w.servers("a")
+		dropped := *members[0]
+		test.chosen(members[0])
+		test.second(members[1])
+		test.third(members[2])
+		test.dropped(&dropped)
+		clear(w.history(dropped.ID).logs) // as under a new token
+		w.granted(&fsm.GrantPrimary{Chain: "a", Node: members[0].node.id, AllowLoss: test.allowLoss})
+		w.judgeDrop(&dropped)
+		if allowed := w.failed == nil; allowed != test.wantAllowed {
+			t.Errorf("%s: the drop is allowed: %v, want %v", test.name, allowed, test.wantAllowed)
 		}
 	}
 }

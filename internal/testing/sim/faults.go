@@ -91,6 +91,8 @@ func (w *World) stale() {
 func (w *World) commitLate() error {
 	b := w.late[0]
 	w.late = w.late[1:]
+	// No entry is ahead of the leader's clock, because a node stops the proposer of a term before the next one begins.
+	b.Now = min(b.Now, w.Clock)
 	if b.Term != 0 && b.Term != w.Term {
 		w.Faults["batch of a deposed leader"]++
 	}

@@ -51,6 +51,12 @@ func TestUnreadCopyIsNoLoss(t *testing.T) {
 	mustSimulate(t, Options{Judged: true}, []uint64{3801219492164523293})
 }
 
+// S13: the plan of a deposed leader is committed after the new leader has superseded a process. It must not bring the
+// old leader's clock along, or the lease of that process would end too early.
+func TestLatePlanDoesNotAdvanceTime(t *testing.T) {
+	mustSimulate(t, Options{Judged: true}, []uint64{1575390105469365772})
+}
+
 // With a node as the leader, each of its verdicts must follow from a fault, lasting faults must be found, and every
 // kind of verdict must occur. It takes a quarter of the seeds that TestSim is asked for.
 func TestSimVerdicts(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"testing"
 	"time"
 )
 
@@ -87,7 +88,8 @@ func (d *day) canLeaveLowHost(holders []int) bool {
 }
 
 // checkShares checks that each good host has at least half of its share of the copies. A worker may have fewer only if
-// short sessions make up its whole share, because lasting chains must not move to even those out.
+// short sessions make up its whole share, because lasting chains must not move to even those out. It may have none only
+// if the pool is exactly even.
 func (d *day) checkShares(held map[int]int, copies int) error {
 	all := d.hosts.running()
 	for _, host := range d.goodHosts() {
@@ -99,7 +101,8 @@ func (d *day) checkShares(held map[int]int, copies int) error {
 		if d.hosts.zone(host) != "" {
 			share = min(share, d.shareOf(host, d.inZoneOf(host, all), len(d.chains)))
 		}
-		if p, ok := d.work.(*pool); ok && held[host] > 0 && held[host]+p.sessionsOn(host) >= share {
+		p, isPool := d.work.(*pool)
+		if isPool && held[host]+p.sessionsOn(host) >= share && (held[host] > 0 || d.isEvenWithSessions(held, all)) {
 			continue
 		}
 		if held[host] < share/2 {
@@ -107,6 +110,31 @@ func (d *day) checkShares(held map[int]int, copies int) error {
 		}
 	}
 	return nil
+}
+
+// isEvenWithSessions reports whether no worker has more than its share of the chains and short sessions together.
+func (d *day) isEvenWithSessions(held map[int]int, workers []int) bool {
+	return !slices.ContainsFunc(workers, func(worker int) bool {
+		return held[worker] > d.shareOf(worker, workers, chainCount+sessionsAtOnce)
+	})
+}
+
+// A worker that runs only short sessions is no fault while a move could not make the pool more even.
+func TestEvenWithSessions(t *testing.T) {
+	d := &day{sizes: []float64{3, 1, 1}}
+	for _, test := range []struct {
+		name string
+		held map[int]int
+		want bool
+	}{
+		{"all have their shares", map[int]int{1: 9, 2: 3, 3: 3, 4: 9}, true},
+		{"a large worker has one more", map[int]int{1: 10, 2: 3, 3: 2, 4: 9}, false},
+		{"a small worker has one more", map[int]int{1: 9, 2: 4, 3: 3, 4: 8}, false},
+	} {
+		if got := d.isEvenWithSessions(test.held, []int{1, 2, 3, 4, 5}); got != test.want {
+			t.Errorf("%s: the pool is even: %v, want %v", test.name, got, test.want)
+		}
+	}
 }
 
 // shareOf returns how many of the copies one host gets if the hosts divide them by their sizes.

@@ -16,7 +16,10 @@ import (
 	"github.com/holdfast-cluster/holdfast/worker"
 )
 
-const poolName = "p"
+const (
+	poolName       = "p"
+	sessionsAtOnce = 3 // one begins every second, so each lasts that many seconds
+)
 
 // pool is work for workers, and also implements machines for them. Beside the chains that are counted, a pool may
 // have broken ones, which fail on every worker. In a pool on demand, a short session also begins every second.
@@ -79,7 +82,7 @@ func (p *pool) create() {
 
 // ownInPool is the service of the workers.
 func ownInPool(ctx context.Context, o holder.Ownership, sessions *atomic.Int32) error {
-	short, cancel := context.WithTimeout(ctx, 3*time.Second)
+	short, cancel := context.WithTimeout(ctx, sessionsAtOnce*time.Second)
 	defer cancel()
 	switch {
 	case strings.HasPrefix(string(o.Chain), "broken"):

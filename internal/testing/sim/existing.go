@@ -105,6 +105,22 @@ func (w *World) wasPurged(n *node, c holder.Copy) bool {
 	return w.purged[orphan{n.id, c.Chain, c.Epoch}]
 }
 
+// hasOnlyPurgedCopies reports whether a chain without a hash has no holder, and an operator has purged each copy of its
+// data. A purged copy stays on its disk while a kept version has the same epoch, but is not adopted again.
+func (w *World) hasOnlyPurgedCopies(c *placement.Chain) bool {
+	if c.Content == nil || c.Content.SHA256 != "" || len(c.Holders) > 0 {
+		return false
+	}
+	for _, n := range w.nodes {
+		for _, x := range n.disk {
+			if x.Chain == c.ID && x.SizeBytes == c.Content.Size && !w.wasPurged(n, x) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
 // giveUp notes which existing data an operation allows to be deleted.
 func (w *World) giveUp(op fsm.Op) {
 	switch b := op.Body.(type) {

@@ -105,7 +105,7 @@ func (w *World) refilled() error {
 	for _, c := range w.chains() {
 		want := min(c.Spec.Desired, w.suitable(c))
 		// A copy that must leave its node, but cannot, may be one too many.
-		if live := v.LiveCount(c); (live < want || live > c.Spec.Desired) && !w.gone(c) {
+		if live := v.LiveCount(c); (live < want || live > c.Spec.Desired) && !w.gone(c) && !w.hasOnlyPurgedCopies(c) {
 			return fmt.Errorf("refills: chain %s has %d live copies of %d (health %s, %+v); on disks: %s", c.ID, live, want, v.HealthOf(c), *c, w.onDisks(c.ID))
 		}
 		for _, m := range c.Moves {

@@ -15,7 +15,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/holder"
 	"github.com/holdfast-cluster/holdfast/internal/testing/sweep"
+	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 // swept is how many seeds a sweep tries, besides those that failed once.
@@ -55,6 +57,40 @@ func TestUnreadCopyIsNoLoss(t *testing.T) {
 // old leader's clock along, or the lease of that process would end too early.
 func TestLatePlanDoesNotAdvanceTime(t *testing.T) {
 	mustSimulate(t, Options{Judged: true}, []uint64{1575390105469365772})
+}
+
+// An operator purges the only copy of a chain's data, which stays on the disk beside a kept upload. The chain need not
+// get its copies back.
+func TestPurgedCopyRefillsNothing(t *testing.T) {
+	mustSimulate(t, Options{Judged: true}, []uint64{2021700694412911480})
+}
+
+// A chain must still get its copies back if it has a holder, a hash, or a copy that was not purged.
+func TestHasOnlyPurgedCopies(t *testing.T) {
+	for _, test := range []struct {
+		name    string
+		sha     string
+		holders []placement.Holder
+		purges  int // of the two copies
+		want    bool
+	}{
+		{"both are purged", "", nil, 2, true},
+		{"one is purged", "", nil, 1, false},
+		{"the data has a hash", "abc", nil, 2, false},
+		{"a restore has brought a holder back", "", []placement.Holder{{Node: "n1"}}, 2, false},
+	} {
+		data := holder.Copy{Chain: "a", Epoch: 5, SHA256: test.sha, SizeBytes: existingMin}
+		w := &World{purged: map[orphan]bool{}}
+		for i, id := range []placement.NodeID{"n1", "n2"} {
+			w.nodes = append(w.nodes, &node{id: id, disk: []holder.Copy{data}})
+			w.purged[orphan{id, data.Chain, data.Epoch}] = i < test.purges
+		}
+		content := &placement.Content{SHA256: data.SHA256, Size: data.SizeBytes}
+		chain := &placement.Chain{ID: "a", Content: content, Holders: test.holders}
+		if got := w.hasOnlyPurgedCopies(chain); got != test.want {
+			t.Errorf("%s: got %v, want %v", test.name, got, test.want)
+		}
+	}
 }
 
 // With a node as the leader, each of its verdicts must follow from a fault, lasting faults must be found, and every

@@ -217,6 +217,9 @@ func (t *tx) adoptCopies(c *placement.Chain, copies []UnlistedCopy) {
 			t.resumeDrain(s.Node)
 			holderCount++
 		case h.Phase == placement.Dropping || h.Lost:
+			if t.level >= feature.Retasked {
+				closeDroppingMove(c, s.Node) // the node gets a new task, and will report no drop
+			}
 			t.pullAgain(c, h)
 		}
 		s.Verdict = CopyAdopt

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -486,6 +487,41 @@ func TestS1FromReplacesNoCopyThatMayComeBack(t *testing.T) {
 	r.loses("a")
 	r.loses("b")
 	r.do(b)
+}
+
+// S8: the chain moves from a to b, and b is lost before a has dropped its copy. If the chain then adopts data on a,
+// that node reports no drop, so the move must end at once. If the data is on another node, the drop goes on.
+func TestS8AdoptionEndsTheMoveOfADroppingNode(t *testing.T) {
+	for _, test := range []struct {
+		name      string
+		level     int
+		from      placement.NodeID
+		wantsMove bool
+	}{
+		{"data on the dropping node", Level, "a", false},
+		{"data on another node", Level, "c", true},
+		{"the level before", feature.Retasked - 1, "a", true},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			r := newRigAt(t, test.level, "a", "b", "c")
+			r.chain("x", spec(1), "a")
+			r.do(r.move(placement.CauseBalance, "x", "a", "b"))
+			r.ready("x", "b")
+			own := placement.ReportItem{Chain: "x", Epoch: r.holder("x", "a").Epoch, Phase: placement.ReportReady}
+			r.report("a", true, own, old("x", sha(1), 10))
+			r.report("c", true, old("x", sha(2), 20))
+			r.observe("b", placement.NodeDead)
+			r.loses("b")
+
+			b := NewPutChain("x", spec(1))
+			b.From = test.from
+			r.do(b)
+			r.ready("x", test.from)
+			if hasMove := r.is("x").Rebalance() != nil; hasMove != test.wantsMove {
+				t.Errorf("the move is open: %v, want %v; the chain is %s", hasMove, test.wantsMove, r.picture("x"))
+			}
+		})
+	}
 }
 
 // S1: an inventory older than a drop does not say what the node has. Naive: it counts as

@@ -74,6 +74,7 @@ const (
 	Revived   = 15 // using a deleted database's data again undoes that deletion
 	Unadopted = 15 // an undelete or restore takes the orphans that its chain had not finished adopting
 	Discarded = 15 // a chain does not go forward to a copy that its node is deleting, or has deleted
+	Retasked  = 15 // a move ends if its dropping node adopts other data of the chain
 
 	ForeignDrop  = 15 // a search for a version ends the drop of a copy that has become foreign
 	MajorityZone = 15 // the state says which zone had most of the votes before a voter stopped

@@ -60,7 +60,8 @@ func (w *World) grow() {
 		return
 	}
 	x := &n.disk[w.goals.IntN(len(n.disk))]
-	if x.SHA256 != "" || x.Foreign || x.SizeBytes >= existingMin || n.wrong[*x] {
+	isContent := x.SHA256 != "" || x.Version != 0 // adopted data without a hash is known by its size
+	if isContent || x.Foreign || x.SizeBytes >= existingMin || n.wrong[*x] {
 		return
 	}
 	x.SizeBytes = 1 + w.goals.Int64N(existingMin-1)

@@ -22,7 +22,7 @@ func (t *tx) removeNode(b *RemoveNode) Result {
 	}
 	var last []placement.ChainID
 	for _, id := range t.chainsWithDataOn(b.Node) {
-		if t.hasOnlyCopy(t.chain(id), b.Node) {
+		if !t.hasCopyExceptOn(t.chain(id), b.Node) {
 			last = append(last, id)
 		}
 	}
@@ -143,15 +143,15 @@ func (t *tx) chainsWithDataOn(node placement.NodeID) []placement.ChainID {
 	return slices.Compact(list)
 }
 
-// hasOnlyCopy reports whether no other node has the current content of c, in a listed copy,
-// lost or not, or in an unlisted one.
-func (t *tx) hasOnlyCopy(c *placement.Chain, node placement.NodeID) bool {
+// hasCopyExceptOn reports whether another node has the current content of c, in a listed copy, lost or not, or in an
+// unlisted one. If node is "", all nodes count.
+func (t *tx) hasCopyExceptOn(c *placement.Chain, node placement.NodeID) bool {
 	listed := func(h placement.Holder) bool {
 		return h.Node != node && h.Phase == placement.Ready && h.SHA256 == c.SHA256()
 	}
 	unlisted := func(s UnlistedCopy) bool {
 		return s.Node != node && s.Verdict != CopyDiscard && s.countsAsCurrent(c, s.Verdict)
 	}
-	return !slices.ContainsFunc(c.Holders, listed) &&
-		(t.level < feature.Adoption || !slices.ContainsFunc(t.unlisted.ofChain(c.ID), unlisted))
+	return slices.ContainsFunc(c.Holders, listed) ||
+		(t.level >= feature.Adoption && slices.ContainsFunc(t.unlisted.ofChain(c.ID), unlisted))
 }

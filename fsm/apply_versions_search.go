@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -120,19 +121,24 @@ func (t *tx) tryFinishVersionSearch(p *versionHistory, c *placement.Chain) {
 		return slices.DeleteFunc(slices.Clone(p.versions), other)
 	}
 	found, current := inState(VersionFound, VersionReplaced), p.indexOfHash(c.SHA256())
+	isLive := v.LiveCount(c) > 0
+	isKept := current >= 0 && len(p.versions[current].Copies) > 0
+	isWaiting := len(nodesBlockingSearch(&v, p, c, t.unlisted)) > 0
+	// A foreign copy is never a kept version, and is not live until a node that is alive has adopted it.
+	isOnDisk := t.level >= feature.Resurfaced && t.hasCopyExceptOn(c, "")
 	switch best := newestVersion(found); {
-	case v.LiveCount(c) > 0 || current >= 0 && len(p.versions[current].Copies) > 0:
+	case isLive, isKept, isOnDisk && !isWaiting:
 		// The current content has survived after all.
 		t.endVersionSearch(p,
 			VersionCopy{Order: orderOfVersion(c.Content.Version), Epoch: placement.Epoch(c.Content.Version)})
-		if v.LiveCount(c) == 0 {
+		if !isLive && isKept {
 			next := c.Clone()
 			t.switchToVersion(p, next, p.versions[current])
 			t.putChain(next)
 		} else if current >= 0 && p.versions[current].State != VersionDeleted {
 			p.removeAt(current)
 		}
-	case len(nodesBlockingSearch(&v, p, c, t.unlisted)) > 0:
+	case isWaiting:
 		return
 	case best >= 0:
 		t.endVersionSearch(p, found[best].newestCopy())

@@ -79,6 +79,7 @@ const (
 	ForeignDrop  = 15 // a search for a version ends the drop of a copy that has become foreign
 	MajorityZone = 15 // the state says which zone had most of the votes before a voter stopped
 	ForeignNodes = 15 // every change of a foreign or doubted copy updates its chain's list of such nodes
+	Resurfaced   = 15 // a search for a version accepts a foreign copy of the lost content
 
 	Latest = 15 // the highest level in this table
 )

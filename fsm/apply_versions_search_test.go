@@ -1,0 +1,92 @@
+package fsm
+
+import (
+	"testing"
+
+	"github.com/holdfast-cluster/holdfast/internal/feature"
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// returnsAsForeign removes both nodes with write 2 of x. Node a then returns with only that write, and has forgotten
+// who made it. Node c has write 1. Nobody has listed its copies yet.
+func returnsAsForeign(t *testing.T, level int) *disks {
+	d := newDisks(t, level)
+	d.do(d.upload(2, "a", "b"))
+	d.burn("a", "b")
+	d.held["a"] = d.held["a"][1:]
+	d.held["a"][0].Foreign = true
+	d.held["a"][0].Staged = false
+	back := d.announce("a", "disk-a2", "back")
+	back.SetCapabilities(d.m.View().Node("c").Capabilities)
+	d.do(back)
+	return d
+}
+
+// S30: the lost content is on a disk as a foreign copy. Naive: the last inventory ends the search before that copy is
+// live, and the chain goes back or begins empty.
+func TestS30SearchFindsForeignCopy(t *testing.T) {
+	t.Run("instead of going back", func(t *testing.T) {
+		d := returnsAsForeign(t, Level)
+		d.list("c", "d", "a")
+		d.wantVersions("2 1:replaced")
+		d.ready("x", "a")
+		d.wants("x", "a:ready c:pulling repair(→c pulling)")
+	})
+	t.Run("instead of beginning empty", func(t *testing.T) {
+		d := returnsAsForeign(t, Level)
+		d.held["c"] = nil
+		d.list("a", "c", "d")
+		d.wantVersions("2")
+	})
+	t.Run("adopted by a node that is suspect", func(t *testing.T) {
+		d := returnsAsForeign(t, Level)
+		d.list("a")
+		d.observe("a", placement.NodeSuspect)
+		d.ready("x", "a")
+		d.list("c", "d")
+		d.wantVersions("2 1:replaced")
+	})
+	t.Run("on a node that was pulling already", func(t *testing.T) {
+		d := newDisks(t, Level)
+		d.do(d.upload(2, "a", "b"))
+		d.held["c"] = d.held["a"][1:]
+		d.held["c"][0].Foreign = true
+		d.burn("a", "b")
+		d.list("c", "d")
+		d.wantVersions("2")
+	})
+	t.Run("not at an older level", func(t *testing.T) {
+		d := returnsAsForeign(t, feature.Resurfaced-1)
+		d.list("c", "d", "a")
+		d.wantVersions("1 2:replaced")
+	})
+}
+
+// S30: a foreign copy that is not live yet does not end the wait for other nodes, so their versions get a grace.
+func TestS30ForeignCopyKeepsOlderVersions(t *testing.T) {
+	d := returnsAsForeign(t, Level)
+	d.observe("c", placement.NodeDead)
+	d.list("d", "a")
+	d.wantVersions("lost[c]")
+	d.list("c")
+	d.wantVersions("2 1:replaced")
+}
+
+// S30: the node with the foreign copy is lost too. The chain must still be able to go back.
+func TestS30ForeignCopyIsLostToo(t *testing.T) {
+	d := returnsAsForeign(t, Level)
+	d.list("c", "d", "a")
+	d.observe("a", placement.NodeDead)
+	d.refuses(placement.LastCopy, &RemoveNode{Node: "a"})
+	d.burn("a")
+	d.list("c", "d")
+	d.wantVersions("1")
+}
+
+// S30: a foreign copy with other bytes is not the lost content.
+func TestS30SearchIgnoresOtherForeignCopy(t *testing.T) {
+	d := returnsAsForeign(t, Level)
+	d.held["a"][0].SHA256 = sha(9)
+	d.list("c", "d", "a")
+	d.wantVersions("1 9:foreign")
+}

@@ -165,6 +165,7 @@ func describeCopies(copies []UnlistedCopy) string {
 // The remaining copies stay unlisted. c must be a writable clone.
 func (t *tx) adoptCopies(c *placement.Chain, copies []UnlistedCopy) {
 	t.cancelAdoptions(c.ID)
+	t.takeBackGivenUp(copies[0])
 	hadNoCopy := !c.EverReady
 	c.EverReady, c.Content = true, nil
 	// A copy with epoch 0 counts as content even without a hash or size, because an external runner may report

@@ -108,6 +108,7 @@ func (t *tx) recordDataLoss(c *placement.Chain, node placement.NodeID) {
 	}
 	if !t.beginVersionSearch(c, node) &&
 		!slices.ContainsFunc(c.Holders, func(h placement.Holder) bool { return h.Phase != placement.Pulling }) {
+		t.noteGivenUp(c, node)
 		t.forgetContent(c)
 	}
 }
@@ -150,7 +151,7 @@ func (t *tx) hasCopyExceptOn(c *placement.Chain, node placement.NodeID) bool {
 		return h.Node != node && h.Phase == placement.Ready && h.SHA256 == c.SHA256()
 	}
 	unlisted := func(s UnlistedCopy) bool {
-		return s.Node != node && s.Verdict != CopyDiscard && s.countsAsCurrent(c, s.Verdict)
+		return s.Node != node && s.Verdict != CopyDiscard && s.countsAsCurrent(c, s.Verdict, &t.versions)
 	}
 	return slices.ContainsFunc(c.Holders, listed) ||
 		(t.level >= feature.Adoption && slices.ContainsFunc(t.unlisted.ofChain(c.ID), unlisted))

@@ -288,9 +288,9 @@ type UnlistedCopy struct {
 	Foreign   bool   // not made by this cluster
 	Order     Order  // since feature level 6
 	Data      string // the [placement.Replication].ID of a database's copy; feature level 12
-	// Doubted marks a copy of unknown history: its node had it before joining, or before a restore or
-	// recovery, and it belongs to no kept [Version]. Nothing proves that another copy replaces it, so it stays
-	// until it is adopted or purged. Added in feature level 12.
+	// Doubted marks a copy of unknown history: its node had it before joining, or before a restore, a recovery or
+	// a loss of the chain's data, and it belongs to no kept [Version]. Nothing proves that another copy replaces
+	// it, so it stays until it is adopted or purged. Added in feature level 12.
 	Doubted bool
 	Origin  string // the id of the cluster that made a foreign copy, if known; level 13
 	Purged  bool   // an operator has purged this copy with an Origin

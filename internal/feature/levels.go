@@ -80,6 +80,7 @@ const (
 	MajorityZone = 15 // the state says which zone had most of the votes before a voter stopped
 	ForeignNodes = 15 // every change of a foreign or doubted copy updates its chain's list of such nodes
 	Resurfaced   = 15 // a search for a version accepts a foreign copy of the lost content
+	GivenUp      = 15 // a runner's copy is doubted if it returns after its data was given up
 
 	Latest = 15 // the highest level in this table
 )

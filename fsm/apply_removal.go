@@ -146,13 +146,13 @@ func (t *tx) chainsWithDataOn(node placement.NodeID) []placement.ChainID {
 
 // hasCopyExceptOn reports whether another node has the current content of c, in a listed copy, lost or not, or in an
 // unlisted one. If node is "", all nodes count.
-func (t *tx) hasCopyExceptOn(c *placement.Chain, node placement.NodeID) bool {
+func (s *state) hasCopyExceptOn(c *placement.Chain, node placement.NodeID) bool {
 	listed := func(h placement.Holder) bool {
 		return h.Node != node && h.Phase == placement.Ready && h.SHA256 == c.SHA256()
 	}
-	unlisted := func(s UnlistedCopy) bool {
-		return s.Node != node && s.Verdict != CopyDiscard && s.countsAsCurrent(c, s.Verdict, &t.versions)
+	unlisted := func(x UnlistedCopy) bool {
+		return x.Node != node && x.Verdict != CopyDiscard && x.countsAsCurrent(c, x.Verdict, &s.versions)
 	}
 	return slices.ContainsFunc(c.Holders, listed) ||
-		(t.level >= feature.Adoption && slices.ContainsFunc(t.unlisted.ofChain(c.ID), unlisted))
+		(s.level >= feature.Adoption && slices.ContainsFunc(s.unlisted.ofChain(c.ID), unlisted))
 }

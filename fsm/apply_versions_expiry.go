@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"slices"
+	"time"
 
 	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
@@ -85,7 +86,11 @@ func (s *state) expireVersions() {
 		}
 		p := s.versions.cloneOf(id)
 		for i, v := range slices.Backward(slices.Clone(p.versions)) {
-			if v.Expires != placement.Never && s.now >= v.Expires {
+			switch {
+			case v.Expires == placement.Never || s.now < v.Expires:
+			case len(v.Copies) > 0 && s.hasLostContent(id):
+				p.versions[i].Expires = s.now.Add(max(s.config.DeleteGrace, time.Minute))
+			default:
 				s.discardVersion(id, p.removeAt(i))
 			}
 		}
@@ -94,6 +99,13 @@ func (s *state) expireVersions() {
 	for _, node := range mapOf(s.versions.expiringBytes).Keys() {
 		s.trimKeptCopies(node)
 	}
+}
+
+// hasLostContent reports whether no node is known to have a chain's current content, not even one that is down. Its
+// versions are then all that an operator can go back to, so they must not expire (docs/internals/rules.md#s29).
+func (s *state) hasLostContent(id placement.ChainID) bool {
+	c := s.chain(id)
+	return s.level >= feature.LastVersions && c != nil && c.SHA256() != "" && !s.hasCopyExceptOn(c, "")
 }
 
 // trimKeptCopies discards expiring kept copies on a node until the node's data fits its capacity.

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"testing"
+	"time"
 
 	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
@@ -89,4 +90,44 @@ func TestS30SearchIgnoresOtherForeignCopy(t *testing.T) {
 	d.held["a"][0].SHA256 = sha(9)
 	d.list("c", "d", "a")
 	d.wantVersions("1 9:foreign")
+}
+
+// S29: the foreign copy turns out to be damaged, so the older version is all that is left. It outlasts its grace, until
+// the chain has a content again. A content that is only out of reach does not prolong it.
+func TestS29LastVersionDoesNotExpire(t *testing.T) {
+	adopted := func(t *testing.T) (*disks, time.Duration) {
+		d := returnsAsForeign(t, Level)
+		d.list("c", "d", "a")
+		d.ready("x", "a")
+		return d, d.m.View().Config.DeleteGrace
+	}
+	damaged := func(t *testing.T) (*disks, time.Duration) {
+		d, grace := adopted(t)
+		d.held["a"] = nil
+		d.list("a")
+		d.pass(grace)
+		d.pass(grace)
+		d.wantVersions("2 1:replaced")
+		return d, grace
+	}
+	t.Run("reverted", func(t *testing.T) {
+		d, _ := damaged(t)
+		d.do(&RevertChain{Chain: "x", SHA256: sha(1)})
+		if got := d.is("x").SHA256(); got != sha(1) {
+			t.Errorf("the chain has the content %s", got)
+		}
+	})
+	t.Run("written again", func(t *testing.T) {
+		d, grace := damaged(t)
+		d.configure(func(c *placement.Config) { c.WriteCopies = 1 })
+		d.do(d.upload(3, "c"))
+		d.pass(grace)
+		d.wantVersions("3")
+	})
+	t.Run("out of reach", func(t *testing.T) {
+		d, grace := adopted(t)
+		d.loses("a")
+		d.pass(grace)
+		d.wantVersions("2")
+	})
 }

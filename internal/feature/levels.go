@@ -81,6 +81,7 @@ const (
 	ForeignNodes = 15 // every change of a foreign or doubted copy updates its chain's list of such nodes
 	Resurfaced   = 15 // a search for a version accepts a foreign copy of the lost content
 	GivenUp      = 15 // a runner's copy is doubted if it returns after its data was given up
+	LastVersions = 15 // the versions of a chain do not expire while no node has its content
 
 	Latest = 15 // the highest level in this table
 )

@@ -91,6 +91,9 @@ func (r *report) unavailable() {
 		f.Advice = api.NullString("Bring "+list(h.away, "or")+" back. ") + f.Advice
 	default:
 		f.Cause = "No node has an intact copy of " + c.ID + "."
+		if c.Content != nil && c.Content.SHA256 != "" {
+			f.Advice = api.NullString("To find a version to revert to: holdfast chain versions " + c.ID)
+		}
 	}
 }
 

@@ -152,6 +152,10 @@ func chainExamples() []example {
 			in.fail("dead", "", "n6")
 			s.Chains, in.Unreadable = api.ChainCounts{Total: 1, Unavailable: 1}, chainOn("solo", 1, "n6")
 		}, "chains-unavailable node-dead"},
+		{"no intact copy", 3, func(in *Input, s *api.ClusterStatus) {
+			s.Chains, in.Unreadable = api.ChainCounts{Total: 1, Unavailable: 1}, chainOn("solo", 1)
+			in.Unreadable[0].Content = &api.Content{SHA256: "5d41"}
+		}, "chains-unavailable"},
 		{"restarted", 3, func(in *Input, s *api.ClusterStatus) {
 			s.Chains.Unavailable, in.Unreadable = 7, chainOn("solo", 1, "n2")
 			in.Unreadable[0].Holders[0].Marks = []string{"unconfirmed"}

@@ -165,13 +165,15 @@ func describeCopies(copies []UnlistedCopy) string {
 // The remaining copies stay unlisted. c must be a writable clone.
 func (t *tx) adoptCopies(c *placement.Chain, copies []UnlistedCopy) {
 	t.cancelAdoptions(c.ID)
-	t.takeBackGivenUp(copies[0])
 	hadNoCopy := !c.EverReady
 	c.EverReady, c.Content = true, nil
 	// A copy with epoch 0 counts as content even without a hash or size, because an external runner may report
 	// neither. Only the built-in store knows for sure that a copy is empty, and it never reports epoch 0.
 	if s := copies[0]; s.SHA256 != "" || s.Foreign && (s.SizeBytes > 0 || s.Epoch == 0) {
 		c.Content = &placement.Content{Version: t.nextRevision(), SHA256: s.SHA256, Size: s.SizeBytes}
+	}
+	if copies[0].isGivenUp(c) {
+		c.GivenUpEpoch = 0 // the chain has that data back
 	}
 	c.AdoptedNode = ""
 	if s := copies[0]; !s.Foreign && c.AbandonedEpoch != 0 && s.Epoch <= c.AbandonedEpoch {

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"bytes"
+	"slices"
 	"testing"
 
 	"github.com/holdfast-cluster/holdfast/internal/feature"
@@ -91,15 +92,12 @@ func TestS38GivenUpDataIsTakenBack(t *testing.T) {
 	r.wantVerdictOnReturn("a", old, CopyAdopt)
 }
 
-// A deletion covers the old copy, too, and leaves no record of the loss.
+// A deletion covers the old copy, too.
 func TestS38GivenUpDataOfDeletedChain(t *testing.T) {
 	r, old := newGivenUpRig(t, Level)
 	r.chain("x", spec(1), "d")
 	r.do(&PurgeChain{Chain: "x"})
 	r.wantVerdictOnReturn("a", old, CopyDiscard)
-	if n := r.m.View().versions.byChain.Len(); n != 0 {
-		t.Errorf("%d chains have a history", n)
-	}
 }
 
 // A chain with the same id was deleted before. Its copy is not the data that was given up.
@@ -114,41 +112,101 @@ func TestS38GivenUpDataOfChainCreatedAgain(t *testing.T) {
 	r.wantVerdictOnReturn("a", deleted, CopyDiscard)
 }
 
-// A surplus copy is still on its disk when all others are lost. The order to discard it does not stand.
+// A surplus copy is still on its disk when all others are lost. The order to discard it does not stand, and no new copy
+// may overwrite it.
 func TestS38SurplusCopyOutlivesGivenUpData(t *testing.T) {
-	r := newRig(t, "a", "b", "c")
-	r.chain("x", spec(2), "a", "b")
-	surplus := r.replaceCopy("a", "c")
-	r.wantVerdictOnReturn("a", surplus, CopyDiscard)
-	r.giveUp("b", "c")
-	r.wantVerdictOnReturn("a", surplus, CopyAdopt)
-}
-
-// Epochs of two clusters cannot be compared, so the record of the loss ends when another cluster's state is restored.
-func TestS38GivenUpDataOfAnotherOrigin(t *testing.T) {
-	other := newRig(t, "a")
-	other.chain("x", spec(1), "a")
-	item := other.hashlessCopyOn("a")
-	r, _ := newGivenUpRig(t, Level)
-	d := &disks{rig: r}
-	d.restoreOver(snapshotOf(other, "other"), r.m.View().ClusterID)
-	if r.m.View().versions.isGivenUp(UnlistedCopy{Chain: "x", Epoch: item.Epoch}) {
-		t.Error("the copy of the restored chain counts as given up")
+	for begunEmpty, want := range map[bool]CopyVerdict{false: CopyAdopt, true: CopyWait} {
+		r := newRig(t, "a", "b", "c", "d")
+		r.chain("x", spec(2), "a", "b")
+		surplus := r.replaceCopy("a", "c")
+		r.wantVerdictOnReturn("a", surplus, CopyDiscard)
+		r.observe("a", placement.NodeDead)
+		r.giveUp("b", "c")
+		if begunEmpty {
+			r.chain("x", spec(1), "d")
+		}
+		r.observe("a", placement.NodeAlive)
+		if orders := r.m.View().Tasks("a").Discard; len(orders) > 0 || !contains(r.is("x").Foreign, "a") {
+			t.Errorf("node a must discard %v; the chain avoids the nodes %v", orders, r.is("x").Foreign)
+		}
+		r.wantVerdictOnReturn("a", surplus, want)
 	}
 }
 
-// Only a runner's data without a hash needs a record of its loss.
-func TestS38NoRecordOfOtherLosses(t *testing.T) {
-	for name, prepare := range map[string]func(*rig){
-		"an empty chain in the built-in store": func(r *rig) { r.emptyReady("a") },
-		"a runner's content with a hash":       func(r *rig) { r.do(r.stored("x", 1, "a")) },
-	} {
-		r := newRig(t, "a", "b")
-		r.chain("x", spec(1), "a")
-		prepare(r)
-		r.giveUp("a")
-		if epoch := r.m.View().versions.of("x").givenUpEpoch; epoch != 0 || r.is("x").EverReady {
-			t.Errorf("%s: the recorded epoch is %d, and the chain is %+v", name, epoch, r.is("x"))
+// The new data is given up as well. The node with the old copy is asked for it, unless an operator has purged it.
+func TestS38DataIsGivenUpAgain(t *testing.T) {
+	for purged, want := range map[bool]CopyVerdict{false: CopyAdopt, true: CopyDiscard} {
+		r, old := newGivenUpRig(t, Level)
+		r.chain("x", spec(1), "d")
+		r.wantVerdictOnReturn("a", old, CopyWait)
+		if purged {
+			r.do(&PurgeOrphan{Node: "a", Chain: "x"})
 		}
+		r.giveUp("d")
+		if asked := r.m.View().Tasks("a").WantInventory; asked == purged {
+			t.Errorf("purged: %t; node a is asked for its inventory: %t", purged, asked)
+		}
+		r.wantVerdictOnReturn("a", old, want)
+	}
+}
+
+// A snapshot from before the loss brings back a chain whose data is not given up.
+func TestS38RestoreUndoesGivingUp(t *testing.T) {
+	r := newRig(t, "a", "b", "c")
+	r.chain("x", spec(2), "a", "b")
+	old := r.replaceCopy("a", "c")
+	saved := r.bytes()
+	r.giveUp("b", "c")
+	r.restoreFrom(saved)
+	if (UnlistedCopy{Chain: "x", Epoch: old.Epoch}).isGivenUp(r.is("x")) {
+		t.Error("the old copy counts as given up")
+	}
+}
+
+// A runner may list a copy without its hash, if it has no task for the chain. And a chain may lose its last copy in a
+// built-in store, while a runner has the data.
+func TestS38GivenUpDataOfOtherKinds(t *testing.T) {
+	for name, prepare := range map[string]func(*rig){
+		"content with a hash": func(r *rig) { r.do(r.stored("x", 1, "b", "c")) },
+		"built-in store":      func(r *rig) { r.emptyReady("c") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t, "a", "b", "c", "d")
+			r.chain("x", spec(2), "a", "b")
+			old := r.replaceCopy("a", "c")
+			prepare(r)
+			r.giveUp("b", "c")
+			r.chain("x", spec(1), "d")
+			r.wantVerdictOnReturn("a", old, CopyWait)
+		})
+	}
+}
+
+// Giving data up changes nothing for the known copies that cannot have it, or whose hash tells what they have.
+func TestS38GivingUpSparesOtherCopies(t *testing.T) {
+	for name, change := range map[string]func(*rig, *placement.ReportItem){
+		"a copy with a hash":         func(_ *rig, item *placement.ReportItem) { item.SHA256 = sha(7) },
+		"a copy in a built-in store": func(r *rig, _ *placement.ReportItem) { r.emptyReady("a") },
+		"a copy of a deleted chain": func(r *rig, _ *placement.ReportItem) {
+			r.do(&PurgeChain{Chain: "x"})
+			r.report("b", true)
+			r.report("c", true)
+			r.chain("x", spec(2), "b", "c")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t, "a", "b", "c")
+			r.chain("x", spec(2), "a", "b")
+			item := r.replaceCopy("a", "c")
+			r.observe("a", placement.NodeAlive)
+			change(r, &item)
+			r.report("a", true, item)
+			before := r.m.View().unlisted.onNode("a", "x")
+			r.giveUp("b", "c")
+			after := r.m.View().unlisted.onNode("a", "x")
+			if len(before) != 1 || !slices.Equal(before, after) || !r.m.View().Node("a").Inventoried {
+				t.Errorf("the state had %+v, and has %+v; the node is %+v", before, after, r.m.View().Node("a"))
+			}
+		})
 	}
 }

@@ -108,7 +108,6 @@ func (t *tx) recordDataLoss(c *placement.Chain, node placement.NodeID) {
 	}
 	if !t.beginVersionSearch(c, node) &&
 		!slices.ContainsFunc(c.Holders, func(h placement.Holder) bool { return h.Phase != placement.Pulling }) {
-		t.noteGivenUp(c, node)
 		t.forgetContent(c)
 	}
 }
@@ -120,6 +119,7 @@ func (t *tx) forgetContent(c *placement.Chain) {
 		t.cancelOpenMove(c, &c.Moves[0], placement.ReasonAllowDataLoss, "no copy is left to pull from")
 	}
 	c.Holders, c.EverReady, c.Content = nil, false, nil
+	t.noteGivenUp(c)
 }
 
 // chainsWithDataOn returns the chains that have a copy with bytes on node: a listed one or, from feature
@@ -151,7 +151,7 @@ func (s *state) hasCopyExceptOn(c *placement.Chain, node placement.NodeID) bool 
 		return h.Node != node && h.Phase == placement.Ready && h.SHA256 == c.SHA256()
 	}
 	unlisted := func(x UnlistedCopy) bool {
-		return x.Node != node && x.Verdict != CopyDiscard && x.countsAsCurrent(c, x.Verdict, &s.versions)
+		return x.Node != node && x.Verdict != CopyDiscard && x.countsAsCurrent(c, x.Verdict)
 	}
 	return slices.ContainsFunc(c.Holders, listed) ||
 		(s.level >= feature.Adoption && slices.ContainsFunc(s.unlisted.ofChain(c.ID), unlisted))

@@ -19,16 +19,12 @@ type tombstones = tree[placement.ChainID, Tombstone]
 type copyClassifier struct {
 	*placement.View
 	tombstones tombstones
-	versions   *versionTable
 }
 
 func (s *state) copyClassifier() copyClassifier {
-	return copyClassifier{new(s.liveView()), s.tombstones, &s.versions}
+	return copyClassifier{new(s.liveView()), s.tombstones}
 }
-
-func (v *View) copyClassifier() copyClassifier {
-	return copyClassifier{&v.View, v.tombstones, &v.versions}
-}
+func (v *View) copyClassifier() copyClassifier { return copyClassifier{&v.View, v.tombstones} }
 
 // isOfDeletedChain reports whether the copy belongs to a deleted chain.
 func (s UnlistedCopy) isOfDeletedChain(all tombstones) bool {
@@ -52,7 +48,7 @@ func (e copyClassifier) classify(c *placement.Chain, s UnlistedCopy, old CopyVer
 		return CopyWait
 	}
 	live := e.LiveCount(c)
-	fits := s.countsAsCurrent(c, old, e.versions) && (old == CopyAdopt || !e.mayDifferFromHolders(c, s))
+	fits := s.countsAsCurrent(c, old) && (old == CopyAdopt || !e.mayDifferFromHolders(c, s))
 	if live < c.Spec.Desired && fits && (live == 0 || mayKeepCopyOn(e.View, c, s.Node)) {
 		return CopyAdopt
 	}
@@ -151,8 +147,8 @@ func (s UnlistedCopy) isOnlyInRunner(v *placement.View, c *placement.Chain) bool
 // countsAsCurrent reports whether the copy counts as having the chain's current content. A copy without a
 // hash counts only if the chain is adopting it, or if this cluster made it after the content was set, after
 // any abandoned first copy, and after any data was given up.
-func (s UnlistedCopy) countsAsCurrent(c *placement.Chain, verdict CopyVerdict, versions *versionTable) bool {
-	later := !s.Foreign && !s.isAbandoned(c) && !versions.isGivenUp(s) &&
+func (s UnlistedCopy) countsAsCurrent(c *placement.Chain, verdict CopyVerdict) bool {
+	later := !s.Foreign && !s.isAbandoned(c) && !s.isGivenUp(c) &&
 		(c.Content == nil || placement.Revision(s.Epoch) > c.Content.Version)
 	return s.SHA256 == c.SHA256() && (verdict == CopyAdopt || s.SHA256 != "" || later)
 }

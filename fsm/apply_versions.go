@@ -184,7 +184,6 @@ func (t *tx) keepDeletedContent(c *placement.Chain, purge bool) (p *versionHisto
 	t.startExpiries(p)
 	t.noteContentReplaced(p, c) // an absent node may have newer content, which must be kept for an undelete
 	p.refusedUploads, p.fencedToken = nil, 0
-	p.givenUpEpoch = 0
 	if purge || t.config.DeleteGrace == 0 {
 		p.lostRanges = nil
 		return p, kept

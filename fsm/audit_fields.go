@@ -112,7 +112,7 @@ func isInternalField(of reflect.Type, name string) bool {
 	case "ID", "Revision", "Generation", "Index", "Term", "Now", "ConfigGeneration", "OpenMoves", "Forced",
 		"Chains", "Nodes", "Usages", "Held", "Owners", "OwnedBy", "Leases", "LeaseMax", "Loads",
 		"Holders", "Moves", "LastRebalance", "LastConstraint", "ReturnBans", "LastDecision", "EverReady", "Failures",
-		"Content", "Backoffs", "AwaitsContent", "Foreign", "LastResort", "AbandonedEpoch", "AdoptedNode",
+		"Content", "Backoffs", "AwaitsContent", "Foreign", "LastResort", "AbandonedEpoch", "AdoptedNode", "GivenUpEpoch",
 		"Instance", "Incarnation", "Process", "Inventoried", "Since", "Unreachable", "OperatorChangedAt", "Falls",
 		"FailedPulls", "Listed", "Addresses", "Capabilities", "NoSpace", "Version", "FeatureLevel",
 		"Absence", "Drain", "Surveyed",

@@ -39,8 +39,9 @@ type rareFieldsRecord struct {
 	PinnedUntil placement.Time    `cbor:"6,keyasint,omitempty"` // since feature level 3
 	Key         string            `cbor:"7,keyasint,omitempty"` // since feature level 10
 
-	AbandonedEpoch placement.Epoch  `cbor:"8,keyasint,omitempty"` // since feature level 15
-	AdoptedNode    placement.NodeID `cbor:"9,keyasint,omitempty"` // since feature level 15
+	AbandonedEpoch placement.Epoch  `cbor:"8,keyasint,omitempty"`  // since feature level 15
+	AdoptedNode    placement.NodeID `cbor:"9,keyasint,omitempty"`  // since feature level 15
+	GivenUpEpoch   placement.Epoch  `cbor:"10,keyasint,omitempty"` // since feature level 15
 }
 
 // Flags of a chain and of a holder in a frame. A holder's flags also contain its phase.
@@ -99,14 +100,14 @@ func (f *frame) add(c *placement.Chain) {
 		marks |= flagAwaitsContent
 	}
 	if len(c.Moves)+len(c.Backoffs)+len(c.ReturnBans) > 0 || c.Quarantine != nil || c.PinnedUntil != placement.Never ||
-		c.Key != "" || c.AbandonedEpoch != 0 {
+		c.Key != "" || c.AbandonedEpoch != 0 || c.GivenUpEpoch != 0 {
 		f.Rest = append(f.Rest, rareFieldsRecord{
 			len(f.IDs),
 			convert(c.Moves, func(m placement.Move) moveRecord { return moveRecord(m) }),
 			convert(c.Backoffs, func(b placement.Backoff) backoffRecord { return backoffRecord(b) }),
 			(*quarantineRecord)(c.Quarantine),
 			convert(c.ReturnBans, func(d placement.ReturnBan) returnBanRecord { return returnBanRecord(d) }),
-			c.PinnedUntil, c.Key, c.AbandonedEpoch, c.AdoptedNode,
+			c.PinnedUntil, c.Key, c.AbandonedEpoch, c.AdoptedNode, c.GivenUpEpoch,
 		})
 	}
 	f.IDs = append(f.IDs, c.ID)
@@ -253,6 +254,7 @@ func (f *frameReader) readRareFields(c *placement.Chain) {
 	c.PinnedUntil, c.Key = r.PinnedUntil, r.Key
 	c.AbandonedEpoch = r.AbandonedEpoch
 	c.AdoptedNode = r.AdoptedNode
+	c.GivenUpEpoch = r.GivenUpEpoch
 }
 
 // number returns the next number, or 0 after any error.

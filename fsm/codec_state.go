@@ -95,6 +95,7 @@ type chainRecord struct {
 	LastResort     []placement.NodeID   `cbor:"20,keyasint,omitempty"` // since feature level 15
 	AbandonedEpoch placement.Epoch      `cbor:"21,keyasint,omitempty"` // since feature level 15
 	AdoptedNode    placement.NodeID     `cbor:"22,keyasint,omitempty"` // since feature level 15
+	GivenUpEpoch   placement.Epoch      `cbor:"23,keyasint,omitempty"` // since feature level 15
 }
 
 func chainToRecord(c *placement.Chain) chainRecord {
@@ -106,7 +107,7 @@ func chainToRecord(c *placement.Chain) chainRecord {
 		convert(c.Backoffs, func(b placement.Backoff) backoffRecord { return backoffRecord(b) }),
 		(*quarantineRecord)(c.Quarantine),
 		convert(c.ReturnBans, func(d placement.ReturnBan) returnBanRecord { return returnBanRecord(d) }),
-		c.AwaitsContent, c.Foreign, c.PinnedUntil, c.Key, c.LastResort, c.AbandonedEpoch, c.AdoptedNode,
+		c.AwaitsContent, c.Foreign, c.PinnedUntil, c.Key, c.LastResort, c.AbandonedEpoch, c.AdoptedNode, c.GivenUpEpoch,
 	}
 }
 
@@ -123,6 +124,7 @@ func (r *chainRecord) chain() *placement.Chain {
 		ReturnBans:    convert(r.ReturnBans, func(d returnBanRecord) placement.ReturnBan { return placement.ReturnBan(d) }),
 		AwaitsContent: r.AwaitsContent, Foreign: r.Foreign, PinnedUntil: r.PinnedUntil, Key: r.Key,
 		LastResort: r.LastResort, AbandonedEpoch: r.AbandonedEpoch, AdoptedNode: r.AdoptedNode,
+		GivenUpEpoch: r.GivenUpEpoch,
 	}
 }
 

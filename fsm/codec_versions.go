@@ -12,7 +12,6 @@ type versionHistoryRecord struct {
 	Search   placement.Revision `cbor:"5,keyasint,omitempty"`
 	Chosen   placement.Revision `cbor:"6,keyasint,omitempty"`
 	Fenced   placement.Token    `cbor:"7,keyasint,omitempty"`
-	GivenUp  placement.Epoch    `cbor:"8,keyasint,omitempty"` // since feature level 15
 }
 
 type versionRecord struct {
@@ -40,7 +39,7 @@ type versionCopyRecord struct {
 func versionHistoryToRecord(p *versionHistory) versionHistoryRecord {
 	return versionHistoryRecord{
 		p.chain, convert(p.versions, versionToRecord), p.refusedUploads, p.lostRanges, p.searchSince, p.autoChosenVersion,
-		p.fencedToken, p.givenUpEpoch,
+		p.fencedToken,
 	}
 }
 
@@ -59,7 +58,7 @@ func versionToRecord(v Version) versionRecord {
 
 func (s *loader) loadVersionHistory(r *versionHistoryRecord) {
 	s.versions.set(&versionHistory{
-		r.Chain, convert(r.Versions, s.loadVersion), r.Refused, r.Gaps, r.Search, r.Chosen, r.Fenced, r.GivenUp,
+		r.Chain, convert(r.Versions, s.loadVersion), r.Refused, r.Gaps, r.Search, r.Chosen, r.Fenced,
 	})
 }
 

@@ -44,7 +44,6 @@ func (s *state) renumberPresentContents(present *View) {
 		p.lostRanges = nil
 		p.refusedUploads = nil
 		p.autoChosenVersion = 0
-		p.givenUpEpoch = 0
 		s.versions.set(p)
 	}
 	for _, old := range s.chains.Values() {

@@ -48,7 +48,7 @@ func (t *tx) isDoubted(s, known UnlistedCopy, c *placement.Chain, n *placement.N
 		s.hasContentChainLacks(new(t.liveView()), c) && !s.isOfDeletedChain(t.tombstones) &&
 		(c.Holder(n.ID) == nil || c.Holder(n.ID).Epoch != s.Epoch)
 	// The same holds for data without a hash that turns up after an operator has given it up.
-	givenUp := known.Verdict == "" && t.versions.isGivenUp(s) && !s.isOfDeletedChain(t.tombstones)
+	givenUp := c != nil && s.isGivenUp(c) && !s.isOfDeletedChain(t.tombstones)
 	doubted := known.Doubted || onlyInRunner || irreplaceable || givenUp || (!proven && t.isFirstReport(n, s.Epoch))
 	return doubted && s.mayBeDoubted(n) && !s.isContentOf(c) && !t.duplicatesVersion(s, c)
 }

@@ -82,12 +82,11 @@ type versionHistory struct {
 	searchSince       placement.Revision // when the search for a surviving version began; 0 = no search
 	autoChosenVersion placement.Revision // the content version that a recovery chose, until a client replaces it
 	fencedToken       placement.Token    // uploads with a fencing token up to this one are refused; see fenceOwner
-	givenUpEpoch      placement.Epoch    // copies up to this epoch predate the last loss of a runner's data
 }
 
 func (p *versionHistory) isEmpty() bool {
 	return len(p.versions)+len(p.refusedUploads)+len(p.lostRanges) == 0 && p.searchSince == 0 &&
-		p.autoChosenVersion == 0 && p.fencedToken == 0 && p.givenUpEpoch == 0
+		p.autoChosenVersion == 0 && p.fencedToken == 0
 }
 
 // indexOfHash returns the index of the version with that hash, or -1.

@@ -148,6 +148,10 @@ type Chain struct {
 	// AdoptedNode is the node whose first copy the chain has adopted after all, or "". Since feature level 15.
 	AdoptedNode NodeID
 
+	// GivenUpEpoch is the last epoch before an operator gave up the chain's data, or 0. A copy up to this epoch has
+	// that data, and none of the chain's later data. Since feature level 15.
+	GivenUpEpoch Epoch
+
 	// AwaitsContent says that a client is about to write new content while copies are
 	// missing. Holders are then assigned without a source, and wait for the client's bytes.
 	AwaitsContent bool

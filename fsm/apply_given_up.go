@@ -9,21 +9,20 @@ import (
 // node can still have that data. Without a hash, only the epoch tells such a copy from the chain's new data, so the
 // chain remembers when the loss was (docs/internals/rules.md#s38).
 
-// noteGivenUp records that the data of c, a writable clone, is given up. Copies of that data are no longer surplus.
-// Their nodes must list them again, so that the chain can adopt one that is still there.
+// noteGivenUp records that the data of c, a writable clone, is given up. Nodes with a copy of that data must list it
+// again, so that the chain can adopt one that is still there.
 func (t *tx) noteGivenUp(c *placement.Chain) {
 	if t.level < feature.GivenUp {
 		return
 	}
 	c.GivenUpEpoch = placement.Epoch(t.rev)
 	for _, s := range t.unlisted.ofChain(c.ID) {
-		isPurged := s.Doubted && s.Verdict == CopyDiscard
-		if !s.isGivenUp(c) || !t.node(s.Node).HasRunner() || isPurged || s.isOfDeletedChain(t.tombstones) {
+		if !s.isGivenUp(c) || s.Data != "" {
 			continue
 		}
-		s.Verdict = CopyWait
-		s.Doubted = true
-		t.unlisted.set(s)
+		if !s.Doubted { // it is no longer surplus, but its node may have erased it already
+			t.unlisted.delete(s)
+		}
 		t.askForInventory(s.Node)
 	}
 }

@@ -126,14 +126,17 @@ func TestS38SurplusCopyOutlivesGivenUpData(t *testing.T) {
 			r.chain("x", spec(1), "d")
 		}
 		r.observe("a", placement.NodeAlive)
-		if orders := r.m.View().Tasks("a").Discard; len(orders) > 0 || !contains(r.is("x").Foreign, "a") {
-			t.Errorf("node a must discard %v; the chain avoids the nodes %v", orders, r.is("x").Foreign)
+		if orders := r.m.View().Tasks("a").Discard; len(orders) > 0 {
+			t.Errorf("node a must discard %v", orders)
+		}
+		if r.try(r.assign("x", "a")).OK() {
+			t.Error("node a gets a new copy")
 		}
 		r.wantVerdictOnReturn("a", surplus, want)
 	}
 }
 
-// The new data is given up as well. The node with the old copy is asked for it, unless an operator has purged it.
+// The new data is given up as well. The node with the old copy is asked for it, but a purge stands.
 func TestS38DataIsGivenUpAgain(t *testing.T) {
 	for purged, want := range map[bool]CopyVerdict{false: CopyAdopt, true: CopyDiscard} {
 		r, old := newGivenUpRig(t, Level)
@@ -143,8 +146,8 @@ func TestS38DataIsGivenUpAgain(t *testing.T) {
 			r.do(&PurgeOrphan{Node: "a", Chain: "x"})
 		}
 		r.giveUp("d")
-		if asked := r.m.View().Tasks("a").WantInventory; asked == purged {
-			t.Errorf("purged: %t; node a is asked for its inventory: %t", purged, asked)
+		if !r.m.View().Tasks("a").WantInventory {
+			t.Error("node a is not asked for its inventory")
 		}
 		r.wantVerdictOnReturn("a", old, want)
 	}
@@ -182,31 +185,41 @@ func TestS38GivenUpDataOfOtherKinds(t *testing.T) {
 	}
 }
 
-// Giving data up changes nothing for the known copies that cannot have it, or whose hash tells what they have.
+// A dead node had a surplus copy, which it may have erased. The chain does not adopt it, and it does not stand in the
+// way of a copy that another node lists.
+func TestS38GivenUpDataOnDeadNode(t *testing.T) {
+	for isListed, want := range map[bool]string{false: "", true: "e:pulling repair(→e pulling)"} {
+		r := newRig(t, "a", "b", "c", "e")
+		r.chain("x", spec(2), "a", "b")
+		onA := r.replaceCopy("a", "e")
+		onE := r.replaceCopy("e", "c")
+		r.wantVerdictOnReturn("a", onA, CopyDiscard)
+		r.wantVerdictOnReturn("e", onE, CopyDiscard)
+		r.observe("a", placement.NodeDead)
+		r.giveUp("b", "c")
+		if isListed {
+			r.report("e", true, onE)
+		} else {
+			r.report("e", true)
+		}
+		r.wants("x", want)
+	}
+}
+
+// Giving data up changes nothing for a known copy whose hash or data ID tells what it has.
 func TestS38GivingUpSparesOtherCopies(t *testing.T) {
-	for name, change := range map[string]func(*rig, *placement.ReportItem){
-		"a copy with a hash":         func(_ *rig, item *placement.ReportItem) { item.SHA256 = sha(7) },
-		"a copy in a built-in store": func(r *rig, _ *placement.ReportItem) { r.emptyReady("a") },
-		"a copy of a deleted chain": func(r *rig, _ *placement.ReportItem) {
-			r.do(&PurgeChain{Chain: "x"})
-			r.report("b", true)
-			r.report("c", true)
-			r.chain("x", spec(2), "b", "c")
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			r := newRig(t, "a", "b", "c")
-			r.chain("x", spec(2), "a", "b")
-			item := r.replaceCopy("a", "c")
-			r.observe("a", placement.NodeAlive)
-			change(r, &item)
-			r.report("a", true, item)
-			before := r.m.View().unlisted.onNode("a", "x")
-			r.giveUp("b", "c")
-			after := r.m.View().unlisted.onNode("a", "x")
-			if len(before) != 1 || !slices.Equal(before, after) || !r.m.View().Node("a").Inventoried {
-				t.Errorf("the state had %+v, and has %+v; the node is %+v", before, after, r.m.View().Node("a"))
-			}
-		})
+	for _, other := range []placement.ReportItem{{SHA256: sha(7)}, {Data: "db"}} {
+		r := newRig(t, "a", "b", "c")
+		r.chain("x", spec(2), "a", "b")
+		item := r.replaceCopy("a", "c")
+		item.SHA256 = other.SHA256
+		item.Data = other.Data
+		r.observe("a", placement.NodeAlive)
+		r.report("a", true, item)
+		before := r.m.View().unlisted.onNode("a", "x")
+		r.giveUp("b", "c")
+		if after := r.m.View().unlisted.onNode("a", "x"); len(before) != 1 || !slices.Equal(before, after) {
+			t.Errorf("the state had %+v, and has %+v", before, after)
+		}
 	}
 }

@@ -116,8 +116,12 @@ func (w *World) mayWipe(n *node) bool {
 		return false
 	}
 	for _, c := range n.disk {
-		if chain := v.Chain(c.Chain); chain != nil && chain.Content != nil && !w.elsewhere(chain, n) {
+		chain := v.Chain(c.Chain)
+		if chain != nil && chain.Content != nil && !w.elsewhere(chain, n) {
 			return false
+		}
+		if chain != nil && !chain.EverReady && c.SHA256 != "" && v.RestoreGuard != nil {
+			return false // the chain may adopt this content when the guard ends
 		}
 	}
 	return !w.putNeeds(n)

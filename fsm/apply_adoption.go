@@ -172,11 +172,8 @@ func (t *tx) adoptCopies(c *placement.Chain, copies []UnlistedCopy) {
 	if s := copies[0]; s.SHA256 != "" || s.Foreign && (s.SizeBytes > 0 || s.Epoch == 0) {
 		c.Content = &placement.Content{Version: t.nextRevision(), SHA256: s.SHA256, Size: s.SizeBytes}
 	}
-	if copies[0].isGivenUp(c) {
-		c.GivenUpEpoch = 0 // the chain has that data back
-	}
 	c.AdoptedNode = ""
-	if s := copies[0]; !s.Foreign && c.AbandonedEpoch != 0 && s.Epoch <= c.AbandonedEpoch {
+	if s := copies[0]; s.isGivenUp(c) || (!s.Foreign && c.AbandonedEpoch != 0 && s.Epoch <= c.AbandonedEpoch) {
 		c.AdoptedNode = s.Node // even if the copy is doubted: the state may forget the doubt
 	}
 	for _, h := range slices.Clone(c.Holders) {

@@ -16,6 +16,7 @@ func (t *tx) noteGivenUp(c *placement.Chain) {
 		return
 	}
 	c.GivenUpEpoch = placement.Epoch(t.rev)
+	c.AdoptedNode = ""
 	for _, s := range t.unlisted.ofChain(c.ID) {
 		if !s.isGivenUp(c) || s.Data != "" {
 			continue
@@ -27,7 +28,8 @@ func (t *tx) noteGivenUp(c *placement.Chain) {
 	}
 }
 
-// isGivenUp reports whether a copy without a hash was made before the data of its chain was given up.
+// isGivenUp reports whether a copy without a hash was made before the data of its chain was given up, and is not
+// on the node from which the chain has taken that data back. Two such copies may differ.
 func (s UnlistedCopy) isGivenUp(c *placement.Chain) bool {
-	return s.SHA256 == "" && !s.Foreign && s.Epoch <= c.GivenUpEpoch
+	return c.GivenUpEpoch != 0 && s.SHA256 == "" && !s.Foreign && s.Epoch <= c.GivenUpEpoch && s.Node != c.AdoptedNode
 }

@@ -161,7 +161,7 @@ func TestS38RestoreUndoesGivingUp(t *testing.T) {
 	saved := r.bytes()
 	r.giveUp("b", "c")
 	r.restoreFrom(saved)
-	if (UnlistedCopy{Chain: "x", Epoch: old.Epoch}).isGivenUp(r.is("x")) {
+	if (UnlistedCopy{Node: "a", Chain: "x", Epoch: old.Epoch}).isGivenUp(r.is("x")) {
 		t.Error("the old copy counts as given up")
 	}
 }
@@ -222,4 +222,29 @@ func TestS38GivingUpSparesOtherCopies(t *testing.T) {
 			t.Errorf("the state had %+v, and has %+v", before, after)
 		}
 	}
+}
+
+// Two copies from before the loss may differ. The chain adopts the first that is listed, and keeps the other.
+func TestS38GivenUpDataOnTwoNodes(t *testing.T) {
+	r := newRig(t, "a", "b", "c", "e")
+	r.chain("x", spec(2), "a", "b")
+	older := r.replaceCopy("a", "e")
+	newer := r.replaceCopy("e", "c")
+	r.giveUp("b", "c")
+	r.wantVerdictOnReturn("a", older, CopyAdopt)
+	r.ready("x", "a")
+	r.wantVerdictOnReturn("e", newer, CopyWait)
+}
+
+// The node whose copy the chain has taken back gets no such trust after the next loss.
+func TestS38TakenBackDataIsGivenUpAgain(t *testing.T) {
+	r, old := newGivenUpRig(t, Level)
+	r.wantVerdictOnReturn("a", old, CopyAdopt)
+	r.ready("x", "a")
+	r.do(r.assign("x", "d"))
+	r.ready("x", "d")
+	old = r.replaceCopy("a", "e")
+	r.giveUp("d", "e")
+	r.chain("x", spec(1), "f")
+	r.wantVerdictOnReturn("a", old, CopyWait)
 }

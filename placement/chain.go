@@ -145,7 +145,8 @@ type Chain struct {
 	// made that copy all the same, and it has none of the chain's later data. Since feature level 15.
 	AbandonedEpoch Epoch
 
-	// AdoptedNode is the node whose first copy the chain has adopted after all, or "". Since feature level 15.
+	// AdoptedNode is the node whose abandoned or given-up copy the chain has adopted after all, or "". Since feature
+	// level 15.
 	AdoptedNode NodeID
 
 	// GivenUpEpoch is the last epoch before an operator gave up the chain's data, or 0. A copy up to this epoch has

@@ -253,7 +253,8 @@ type Orphan struct {
 	ChainExists bool `json:"chain_exists"` // its chain exists, with other copies or none
 
 	Data string `json:"data,omitempty" required:"false"` // its id at the adapter, if its chain was a database
-	// Doubted says that it is not known who made the copy: its node had it before it joined, or before a restore.
+	// Doubted says that the copy's history is not known: its node had it before it joined, before a restore, or
+	// before the chain's data was given up.
 	Doubted bool `json:"doubted,omitempty" required:"false"`
 	// Expires is when the copy is erased, if it is kept because its owner did not finish a hand-over.
 	Expires ClusterTime `json:"expires,omitempty" required:"false"`

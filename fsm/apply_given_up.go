@@ -28,8 +28,8 @@ func (t *tx) noteGivenUp(c *placement.Chain) {
 	}
 }
 
-// isGivenUp reports whether a copy without a hash was made before the data of its chain was given up, and is not
-// on the node from which the chain has taken that data back. Two such copies may differ.
+// isGivenUp reports whether a copy without a hash was made before the data of its chain was given up. A copy that
+// the chain has adopted since does not count. All others still do, because they may differ from that one.
 func (s UnlistedCopy) isGivenUp(c *placement.Chain) bool {
 	return c.GivenUpEpoch != 0 && s.SHA256 == "" && !s.Foreign && s.Epoch <= c.GivenUpEpoch && s.Node != c.AdoptedNode
 }

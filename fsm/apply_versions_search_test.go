@@ -124,6 +124,36 @@ func TestS29LastVersionDoesNotExpire(t *testing.T) {
 		d.pass(grace)
 		d.wantVersions("3")
 	})
+	t.Run("without a grace", func(t *testing.T) {
+		d, grace := damaged(t)
+		d.configure(func(c *placement.Config) { c.DeleteGrace = 0 })
+		d.pass(grace)
+		d.wantVersions("2 1:replaced")
+	})
+	t.Run("not at an older level", func(t *testing.T) {
+		d := newDisks(t, feature.LastVersions-1)
+		d.do((*ReplaceContent)(d.upload(2, "a", "b")))
+		d.held["a"] = nil
+		d.held["b"] = nil
+		d.list("a", "b", "c")
+		d.wantVersions("2 1:replaced")
+		d.pass(d.m.View().Config.DeleteGrace)
+		d.wantVersions("2")
+	})
+	t.Run("not a version without a copy", func(t *testing.T) {
+		d, grace := damaged(t)
+		d.do(&RevertChain{Chain: "x", SHA256: sha(1)}) // write 2 becomes such a version
+		d.held["c"] = nil
+		d.loses("c")
+		d.list("c")
+		if p := d.m.View().versions.of("x"); p.indexOfHash(sha(2)) < 0 {
+			t.Fatalf("the versions are %+v", p.versions)
+		}
+		d.pass(grace)
+		if p := d.m.View().versions.of("x"); p.indexOfHash(sha(2)) >= 0 {
+			t.Errorf("the versions are still %+v", p.versions)
+		}
+	})
 	t.Run("out of reach", func(t *testing.T) {
 		d, grace := adopted(t)
 		d.loses("a")

@@ -47,7 +47,7 @@ func (t *tx) isDoubted(s, known UnlistedCopy, c *placement.Chain, n *placement.N
 	irreplaceable := t.level >= feature.Unheard && c != nil && c.EverReady && n.HasRunner() &&
 		s.hasContentChainLacks(new(t.liveView()), c) && !s.isOfDeletedChain(t.tombstones) &&
 		(c.Holder(n.ID) == nil || c.Holder(n.ID).Epoch != s.Epoch)
-	// The same holds for data without a hash that turns up after an operator has given it up.
+	// Also doubt a copy without a hash that turns up after an operator has given up its data.
 	givenUp := c != nil && s.isGivenUp(c) && !s.isOfDeletedChain(t.tombstones)
 	doubted := known.Doubted || onlyInRunner || irreplaceable || givenUp || (!proven && t.isFirstReport(n, s.Epoch))
 	return doubted && s.mayBeDoubted(n) && !s.isContentOf(c) && !t.duplicatesVersion(s, c)

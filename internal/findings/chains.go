@@ -92,7 +92,7 @@ func (r *report) unavailable() {
 	default:
 		f.Cause = "No node has an intact copy of " + c.ID + "."
 		if c.Content != nil && c.Content.SHA256 != "" {
-			f.Advice = api.NullString("To find a version to revert to: holdfast chain versions " + c.ID)
+			f.Advice = api.NullString("To find a version to revert to, run `holdfast chain versions "+c.ID+"`. ") + f.Advice
 		}
 	}
 }

@@ -24,7 +24,9 @@ func (t *tx) noteGivenUp(c *placement.Chain) {
 		if !s.Doubted { // it is no longer surplus, but its node may have erased it already
 			t.unlisted.delete(s)
 		}
-		t.askForInventory(s.Node)
+		if t.node(s.Node) != nil { // an older build's restore may have left a copy on a removed node
+			t.askForInventory(s.Node)
+		}
 	}
 }
 

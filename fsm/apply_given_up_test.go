@@ -248,3 +248,13 @@ func TestS38TakenBackDataIsGivenUpAgain(t *testing.T) {
 	r.chain("x", spec(1), "f")
 	r.wantVerdictOnReturn("a", old, CopyWait)
 }
+
+// An older build's restore may have left the record of a copy on a removed node, which cannot be asked.
+func TestS38GivenUpDataOnRemovedNode(t *testing.T) {
+	r := newRig(t, "a", "b")
+	r.chain("x", spec(1), "a")
+	stateOf(r.m).unlisted.set(UnlistedCopy{Node: "removed", Chain: "x", Epoch: 1, Verdict: CopyDiscard})
+	r.giveUp("a")
+	r.chain("x", spec(1), "b")
+	r.wants("x", "b:ready")
+}

@@ -86,6 +86,82 @@ func TestS29RevertVerifiesOnlyCopy(t *testing.T) {
 	}
 }
 
+// revertedBesideDrop returns disks on which x is reverted to write 2, which only node a has. The runner on d is a
+// holder too. Node a then reports that it has dropped write 1. That report names only an epoch, which both writes
+// have, so the state forgets the copy of write 2.
+func revertedBesideDrop(t *testing.T, level int) *disks {
+	t.Helper()
+	d := newDisks(t, level)
+	d.configure(func(c *placement.Config) { c.WriteCopies = 1 })
+	d.do(d.upload(2, "a"))
+	d.do(&DeleteChain{Chain: "x"})
+	d.list("a")
+	discards := d.m.View().Tasks("a").Discard
+	if len(discards) != 1 {
+		t.Fatalf("node a must discard %+v, want write 1", discards)
+	}
+	d.held["a"] = d.held["a"][1:]
+	d.capable("d", nil)
+	d.chain("x", spec(1), "d")
+	d.do(&RevertChain{Chain: "x", SHA256: sha(2)})
+	d.report("a", false, placement.ReportItem{Chain: "x", Epoch: discards[0].Epoch, Phase: placement.ReportDropped})
+	return d
+}
+
+// S29: a content that is replaced is kept, although the state knows no copy of it.
+func TestS29LateDropDuringRevert(t *testing.T) {
+	for level, want := range map[int]string{Level: "3 2:replaced", feature.MixedHolders - 1: "3"} {
+		d := revertedBesideDrop(t, level)
+		d.do((*ReplaceContent)(d.upload(3, "a")))
+		isKept := slices.ContainsFunc(d.m.View().Tasks("a").Keep, func(k placement.Kept) bool { return k.SHA256 == sha(2) })
+		if isKept != (level == Level) {
+			t.Errorf("at level %d, node a must keep write 2: %t", level, isKept)
+		}
+		d.list("a")
+		d.wantVersions(want)
+	}
+}
+
+// S29: if no store has the replaced content after all, no version is offered, and its record ends with the grace.
+func TestS29ReplacedContentIsGone(t *testing.T) {
+	d := revertedBesideDrop(t, Level)
+	d.held["a"] = nil
+	d.do((*ReplaceContent)(d.upload(3, "a")))
+	d.list("a")
+	d.refuses(placement.NotHolder, &RevertChain{Chain: "x", SHA256: sha(2)})
+	d.pass(d.m.View().Config.DeleteGrace)
+	if p := d.m.View().versions.of("x"); len(p.versions) > 0 {
+		t.Errorf("the versions are still %+v", p.versions)
+	}
+}
+
+// S29: a replaced content is not kept if all holders are runners.
+func TestS29ContentOfRunnerIsNotKept(t *testing.T) {
+	r := newRig(t, "a")
+	r.chain("x", spec(1), "a")
+	r.do(r.stored("x", 1, "a"))
+	r.do((*ReplaceContent)(r.stored("x", 2, "a")))
+	if p := r.m.View().versions.of("x"); len(p.versions) > 0 {
+		t.Errorf("the versions are %+v", p.versions)
+	}
+}
+
+// S29: only a runner had the content of a deleted chain, because the store on b had missed the write. Nothing is kept
+// but the spec, which an undelete brings back.
+func TestS29UndeleteBesideStoreWithoutContent(t *testing.T) {
+	r := newRig(t, "a", "b")
+	r.configure(func(c *placement.Config) { c.WriteCopies = 1 })
+	r.chain("x", spec(2), "a", "b")
+	r.emptyReady("b")
+	r.loses("b")
+	r.do(r.stored("x", 1, "a"))
+	r.do(&DeleteChain{Chain: "x"})
+	r.do(&UndeleteChain{Chain: "x"})
+	if c := r.is("x"); c.Spec.Desired != 2 || c.Content != nil {
+		t.Errorf("the chain is %+v", c)
+	}
+}
+
 // S1: a write overtakes the report that a node has adopted its existing copy. The state must not go on counting on that
 // copy if it is gone, or a later chain with the same id would wait for it for ever.
 func TestS1WriteDuringAdoption(t *testing.T) {

@@ -128,6 +128,9 @@ func TestS29ReplacedContentIsGone(t *testing.T) {
 	d.held["a"] = nil
 	d.do((*ReplaceContent)(d.upload(3, "a")))
 	d.list("a")
+	if p := d.m.View().versions.of("x"); p.indexOfHash(sha(2)) < 0 {
+		t.Fatalf("write 2 has no record: %+v", p.versions)
+	}
 	d.refuses(placement.NotHolder, &RevertChain{Chain: "x", SHA256: sha(2)})
 	d.pass(d.m.View().Config.DeleteGrace)
 	if p := d.m.View().versions.of("x"); len(p.versions) > 0 {

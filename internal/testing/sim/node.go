@@ -109,12 +109,22 @@ func (n *node) wipe() {
 		other := chain == nil || c.SHA256 != chain.SHA256()
 		// The state may count on the copy later, by what was reported of it. Without a hash, no proof stops that.
 		counted := chain == nil || existing && (other || c.SHA256 == "") || other && n.w.undoing.rng != nil
-		if counted || !n.w.elsewhere(chain, n) {
+		if counted || n.hasDoubted(c) || !n.w.elsewhere(chain, n) {
 			n.w.lostDisks[c.Chain] = true
 			n.w.givenUp[c.Chain] = n.w.givenUp[c.Chain] || existing
 		}
 	}
 	n.disk, n.instance, n.ended = nil, n.instance+1, 0
+}
+
+// hasDoubted reports whether the state lists a content on the node as doubted. A chain that is created again with the
+// same id adopts such a content, even from a dead node.
+func (n *node) hasDoubted(c holder.Copy) (isDoubted bool) {
+	n.w.Machine.View().UnlistedCopies(n.id, func(s fsm.UnlistedCopy) bool {
+		isDoubted = s.Doubted && s.Chain == c.Chain && s.SHA256 != "" && s.SHA256 == c.SHA256
+		return !isDoubted
+	})
+	return isDoubted
 }
 
 func (n *node) reachable() bool { return n.up && !n.cut }

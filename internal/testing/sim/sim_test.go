@@ -53,6 +53,11 @@ func TestUnreadCopyIsNoLoss(t *testing.T) {
 	mustSimulate(t, Options{Judged: true}, []uint64{3801219492164523293})
 }
 
+// A new chain adopts an upload that was never committed, from a dead node whose disk was replaced. That is no loss.
+func TestUploadOnReplacedDiskIsNoLoss(t *testing.T) {
+	mustSimulate(t, Options{Judged: true}, []uint64{861834924596657346})
+}
+
 // S13: the plan of a deposed leader is committed after the new leader has superseded a process. It must not bring the
 // old leader's clock along, or the lease of that process would end too early.
 func TestLatePlanDoesNotAdvanceTime(t *testing.T) {

@@ -56,15 +56,7 @@ func (s *state) contentAsVersion(c *placement.Chain, why VersionState) Version {
 	}
 	steady := s.level >= feature.Steady
 	inRunner := func(h placement.Holder) bool { return !s.keepsVersions(h.Node) }
-	inStore := func(h placement.Holder) bool { return s.keepsVersions(h.Node) }
-	storeMayHaveIt := steady && !slices.ContainsFunc(c.Holders, inRunner)
-	// One store among runners will do, except for a deletion: without a known copy, its undelete would be refused.
-	if s.level >= feature.MixedHolders && why == VersionReplaced && slices.ContainsFunc(c.Holders, inStore) {
-		// What a runner has may never have reached a store. Its record would only use up one of versionsMax.
-		runnerHasIt := func(h placement.Holder) bool { return inRunner(h) && h.SHA256 == c.SHA256() }
-		storeMayHaveIt = !slices.ContainsFunc(c.Holders, runnerHasIt)
-	}
-	if storeMayHaveIt { // it may still report a copy
+	if steady && !slices.ContainsFunc(c.Holders, inRunner) { // a built-in store may still report a copy
 		v.SHA256 = c.Content.SHA256
 		v.SizeBytes = c.Content.Size
 	}

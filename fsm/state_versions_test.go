@@ -486,24 +486,6 @@ func TestS29VersionsAreLimited(t *testing.T) {
 	}
 }
 
-// S29: only the runner on a had a replaced content. That must not push out a version that the store on b has.
-func TestS29ContentOfRunnerPushesNoVersionOut(t *testing.T) {
-	for _, level := range []int{feature.MixedHolders - 1, Level} {
-		r := newRigAt(t, level, "a", "b")
-		r.configure(func(c *placement.Config) { c.WriteCopies = 1 })
-		r.chain("x", spec(2), "a", "b")
-		r.emptyReady("b")
-		for write := 1; write <= versionsMax; write++ {
-			r.do((*ReplaceContent)(r.stored("x", write, "b")))
-		}
-		r.do((*ReplaceContent)(r.stored("x", versionsMax+1, "a")))
-		r.do((*ReplaceContent)(r.stored("x", versionsMax+2, "b")))
-		if p := r.m.View().versions.of("x"); p.indexOfHash(sha(1)) < 0 {
-			t.Errorf("at level %d, write 1 is no longer kept", level)
-		}
-	}
-}
-
 // S5: the dry run of a restore counts what happens to contents, and the restore does that.
 func TestS5RestoreKeepsContents(t *testing.T) {
 	d := newDisks(t, Level)

@@ -82,7 +82,6 @@ const (
 	Resurfaced   = 15 // a search for a version accepts a foreign copy of the lost content
 	GivenUp      = 15 // a runner's copy is doubted if it returns after its data was given up
 	LastVersions = 15 // the versions of a chain do not expire while no node has its content
-	MixedHolders = 15 // a replaced content without any known copy is kept, even if a runner is among the holders
 
 	Latest = 15 // the highest level in this table
 )

@@ -54,10 +54,3 @@ func TestRevertUndoesDeletionForReturningNode(t *testing.T) {
 		t.Error(err)
 	}
 }
-
-// S29: a node reports the drop of older contents just after a revert, and then an upload is to keep the reverted one.
-func TestLateDropSparesRevertedContent(t *testing.T) {
-	if err := New(Options{Seed: 4346028116568055094, Voting: true}).Run(); err != nil {
-		t.Error(err)
-	}
-}

@@ -346,3 +346,30 @@ func TestMovedFromSilentMachine(t *testing.T) {
 		w.until("it has the entry", 4*time.Second, func() bool { return moved.node.View().Chain("before") != nil })
 	})
 }
+
+// If most nodes restart at new addresses, each of them first hears of the others' old addresses. None must
+// conclude that its gossip is broken, or that an id is used twice.
+func TestManyNewAddressesBreakNoChannel(t *testing.T) {
+	sweep.ChangesAddresses(t)
+	inBubble(t, func(t *testing.T, w *world) {
+		lan := func(c *Config) { c.Profile = ProfileLAN }
+		w.startAll(5, 5, lan)
+		w.settle(5)
+		for i := 2; i <= 5; i++ {
+			w.members[fmt.Sprint("n", i)].kill()
+		}
+		for i := 2; i <= 5; i++ {
+			w.startAt(i, 10+i, 5, lan)
+		}
+		advance(45 * time.Second)
+		w.settle(5)
+
+		w.logs.mu.Lock()
+		defer w.logs.mu.Unlock()
+		for line := range strings.Lines(w.logs.text.String()) {
+			if strings.Contains(line, "channel=") || strings.Contains(line, "used by two nodes") {
+				t.Errorf("false alarm: %s", line)
+			}
+		}
+	})
+}

@@ -13,8 +13,8 @@ import (
 const locateTimeout = time.Second
 
 // locator finds instances whose address has changed. The other sources of addresses learn of that too late: the
-// state and the raft configuration change only with a quorum, which may need the new addresses, and gossip accepts
-// a new address only after it has declared the old one dead.
+// state and the raft configuration change only with a quorum, which may need the new addresses, and gossip may not
+// hear of a new address before it has declared the old one dead.
 //
 // The locator sticks to an instance's current address while the instance answers there. Otherwise a second
 // process, started on a copy of the data directory, could take over the instance's traffic.

@@ -3,10 +3,10 @@
 // memberlist for nodes without a cluster, the lobby, to find the nodes that it can bootstrap with or join.
 //
 // Gossip is evidence, not a decision: a member that is not alive here may have failed or
-// left. The package adds two things to memberlist: a loop that contacts missing nodes
-// again, without which the halves of a healed partition would stay apart, and a check
-// that refuses nodes of other clusters. It does not resolve node id conflicts and does
-// not use raft.
+// left. The package adds three things to memberlist. It contacts missing nodes again, without
+// which the halves of a healed partition would stay apart. It follows a member to a new
+// address. It refuses nodes of other clusters. It does not resolve node id conflicts and
+// does not use raft.
 //
 // New starts nothing; Run blocks. The other methods are safe for concurrent use.
 // memberlist calls its delegates with its lock held, so they only copy data and set a

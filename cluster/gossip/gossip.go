@@ -102,6 +102,7 @@ type Gossip struct {
 	membersChanged  chan struct{} // size 1
 	metaChanged     chan struct{} // size 1: meta changed
 	memberMoved     chan struct{} // size 1: a moved member's old address was declared dead
+	addressClaimed  chan struct{} // size 1: a member has appeared at a second address
 	logBudget       logBudget
 	memberlist      atomic.Pointer[memberlist.Memberlist] // nil while none runs
 	packetsReceived atomic.Uint64                         // number of packets received
@@ -137,8 +138,8 @@ func New(cfg Config) (*Gossip, error) {
 	}
 	g := &Gossip{
 		cfg: cfg, membersChanged: make(chan struct{}, 1), metaChanged: make(chan struct{}, 1),
-		memberMoved: make(chan struct{}, 1),
-		meta:        meta, clusterHash: HashCluster(cfg.Meta.ClusterID), lobbyName: rand.Text(),
+		memberMoved: make(chan struct{}, 1), addressClaimed: make(chan struct{}, 1),
+		meta: meta, clusterHash: HashCluster(cfg.Meta.ClusterID), lobbyName: rand.Text(),
 		members: map[string]Member{}, addressClaims: map[string]addressClaim{}, lastWarnings: map[string]string{},
 	}
 	g.broadcasts.NumNodes = func() int { return int(g.aliveCount.Load()) }
@@ -217,8 +218,8 @@ func (g *Gossip) Members() []Member {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	members := make([]Member, 0, len(g.members))
-	for _, m := range g.members {
-		members = append(members, m)
+	for id := range g.members {
+		members = append(members, g.locatedMember(id))
 	}
 	slices.SortFunc(members, func(a, b Member) int { return cmp.Compare(a.ID, b.ID) })
 	return members

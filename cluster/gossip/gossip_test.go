@@ -1,6 +1,7 @@
 package gossip
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -48,6 +49,7 @@ type node struct {
 type options struct {
 	cluster, clusterID, listen string
 	ip                         string // default: 10.0.0.i
+	host                       string // default: the node's id
 	seeds                      []string
 	timing                     Timing
 	keys                       *Keys
@@ -62,7 +64,7 @@ func start(t *testing.T, net *simnet.Net, i int, o options) *node {
 	if o.ip == "" {
 		o.ip = fmt.Sprint("10.0.0.", i)
 	}
-	network := net.Host(id, o.ip)
+	network := net.Host(cmp.Or(o.host, id), o.ip)
 	if o.listen == "" {
 		o.listen = o.ip + ":7400"
 	}
@@ -72,7 +74,7 @@ func start(t *testing.T, net *simnet.Net, i int, o options) *node {
 	mux, err := transport.New(transport.Config{
 		Network: network, Listen: o.listen,
 		Identity: func() transport.Identity {
-			return transport.Identity{ClusterName: o.cluster, Node: id, Instance: "i-" + o.listen}
+			return transport.Identity{ClusterName: o.cluster, Node: id, Instance: "i-" + id}
 		},
 	})
 	if err != nil {
@@ -81,6 +83,7 @@ func start(t *testing.T, net *simnet.Net, i int, o options) *node {
 	if err := mux.Bind(); err != nil {
 		t.Fatal(err)
 	}
+	calls := mux.Accept(transport.KindRPC)
 	n := &node{id: id, addr: mux.AdvertiseAddr(), log: &logRecorder{}, ended: make(chan struct{})}
 	if o.timing == (Timing{}) {
 		o.timing = LocalTiming()
@@ -105,6 +108,11 @@ func start(t *testing.T, net *simnet.Net, i int, o options) *node {
 		var running sync.WaitGroup
 		muxCtx, endMux := context.WithCancel(context.Background())
 		running.Go(func() { mux.Run(muxCtx) }) // fails when the host is killed
+		running.Go(func() {
+			for conn, err := calls.Accept(); err == nil; conn, err = calls.Accept() {
+				conn.Close()
+			}
+		})
 		if err := n.Run(ctx); err != nil {
 			t.Error(err)
 		}
@@ -156,9 +164,11 @@ func bubble(t *testing.T, f func(t *testing.T, net *simnet.Net)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		net := simnet.New(1)
+		t.Cleanup(func() { // also after t.Fatal, which would otherwise end all tests with a deadlock
+			net.Close()
+			time.Sleep(time.Minute)
+		})
 		f(t, net)
-		net.Close()
-		time.Sleep(time.Minute)
 	})
 }
 
@@ -171,6 +181,10 @@ func stopAll(nodes ...*node) {
 func five(t *testing.T, net *simnet.Net, o options) []*node {
 	t.Helper()
 	o.seeds = []string{"n1:7400", "n2:7400", "n3:7400"}
+	if o.timing == LANTiming() {
+		// n4 can miss the broadcast about n5, and the first push/pull exchange comes only after 15 s.
+		o.seeds = append(o.seeds, "n4:7400")
+	}
 	var nodes []*node
 	for i := 1; i <= 5; i++ {
 		nodes = append(nodes, start(t, net, i, o))
@@ -394,42 +408,6 @@ func TestFewJoinsAtOnce(t *testing.T) {
 		}
 		stopAll(a)
 	})
-}
-
-// With the timing for production, nodes that move or exchange their addresses must be known there
-// as soon as their old addresses are found dead, and nobody must warn of a conflict.
-func TestMovedMembers(t *testing.T) {
-	for name, ips := range map[string]map[int]string{"unused": {5: "10.0.0.15"}, "exchanged": {4: "10.0.0.5", 5: "10.0.0.4"}} {
-		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T, net *simnet.Net) {
-				nodes := five(t, net, options{timing: LANTiming()})
-				for i := range ips {
-					nodes[i-1].stop()
-				}
-				for i, ip := range ips {
-					net.Move(fmt.Sprint("n", i), ip)
-					nodes[i-1] = start(t, net, i, options{ip: ip, timing: LANTiming(), seeds: []string{"n1:7400"}})
-				}
-				defer stopAll(nodes...)
-				outdated := func(n *node) bool {
-					members := n.Members()
-					return len(members) != 5 || slices.ContainsFunc(members, func(m Member) bool { return !m.Alive || m.Gossip != nodes[m.ID[1]-'1'].addr })
-				}
-				began := time.Now()
-				for ; slices.ContainsFunc(nodes, outdated); time.Sleep(50 * time.Millisecond) {
-					if time.Since(began) > 25*time.Second {
-						t.Fatalf("the new addresses are not known everywhere\n%s", nodes[0].log)
-					}
-				}
-				t.Logf("known after %v", time.Since(began))
-				for _, n := range nodes {
-					if log := n.log.String(); strings.Contains(log, "two nodes") || strings.Contains(log, "Conflicting") {
-						t.Errorf("%s warns:\n%s", n.id, log)
-					}
-				}
-			})
-		})
-	}
 }
 
 // A new node can hear the leader's raft messages before it knows the leader's address, and checks its links meanwhile.

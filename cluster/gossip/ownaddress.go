@@ -64,6 +64,7 @@ func (g *Gossip) runAtAddress(ctx context.Context, own netip.AddrPort, changed <
 	defer g.memberlist.Store(nil)
 	var parts sync.WaitGroup
 	parts.Go(func() { g.rejoin(ctx, list, wire) })
+	parts.Go(func() { g.watchAddressClaims(ctx) })
 	parts.Go(func() { g.sendMetaUpdates(ctx, list) })
 	select {
 	case <-changed:

@@ -37,7 +37,7 @@ func (g *Gossip) Packets() uint64 { return g.packetsReceived.Load() }
 func (g *Gossip) member(node string) Member {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.members[node]
+	return g.locatedMember(node)
 }
 
 // packetAddress is a "host:port" that need not be resolved yet.

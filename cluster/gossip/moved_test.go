@@ -1,0 +1,161 @@
+package gossip
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/internal/testing/simnet"
+)
+
+// restartAt restarts nodes at other IP addresses, with n1 as their seed. The keys are the nodes' numbers.
+func restartAt(t *testing.T, net *simnet.Net, nodes []*node, ips map[int]string, o options) {
+	t.Helper()
+	for i := range ips {
+		nodes[i-1].stop()
+	}
+	o.seeds = []string{"n1:7400"}
+	for i, ip := range ips {
+		net.Move(fmt.Sprint("n", i), ip)
+		o.ip = ip
+		nodes[i-1] = start(t, net, i, o)
+	}
+}
+
+// outdated describes each case in which a node does not list another one as alive at its address.
+func outdated(nodes []*node) (cases []string) {
+	for _, n := range nodes {
+		for _, other := range nodes {
+			if m := n.member(other.id); !m.Alive || m.Gossip != other.addr || m.Meta.Node != other.addr {
+				cases = append(cases, fmt.Sprintf("%s has %s at %q, alive: %t", n.id, other.id, m.Gossip, m.Alive))
+			}
+		}
+	}
+	return cases
+}
+
+// With the timing for production, nodes that move or exchange their addresses must become known there,
+// and nobody must warn of a conflict.
+func TestMovedMembers(t *testing.T) {
+	for name, ips := range map[string]map[int]string{
+		"unused":    {5: "10.0.0.15"},
+		"exchanged": {4: "10.0.0.5", 5: "10.0.0.4"},
+		"most":      {2: "10.0.0.12", 3: "10.0.0.13", 4: "10.0.0.14", 5: "10.0.0.15"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T, net *simnet.Net) {
+				// A node can miss any broadcast. So real nodes also have the addresses in the replicated state.
+				var replicated atomic.Pointer[[]string]
+				replicated.Store(new([]string))
+				o := options{timing: LANTiming(), known: func() []string { return *replicated.Load() }}
+				nodes := five(t, net, o)
+				restartAt(t, net, nodes, ips, o)
+				defer stopAll(nodes...)
+				began := time.Now()
+				advance(3 * time.Second) // until the leader has admitted the nodes again
+				var addresses []string
+				for _, n := range nodes {
+					addresses = append(addresses, n.addr)
+				}
+				replicated.Store(&addresses)
+
+				for ; len(outdated(nodes)) > 0; advance(50 * time.Millisecond) {
+					if time.Since(began) > 25*time.Second {
+						t.Fatalf("the new addresses are not known everywhere: %q\n%s", outdated(nodes), nodes[0].log)
+					}
+				}
+				t.Logf("known after %v", time.Since(began))
+
+				advance(time.Minute)
+				if cases := outdated(nodes); len(cases) > 0 {
+					t.Errorf("the new addresses are lost again: %q", cases)
+				}
+				for _, n := range nodes {
+					log := n.log.String()
+					if strings.Contains(log, "two nodes") || strings.Contains(log, "Conflicting") {
+						t.Errorf("%s warns:\n%s", n.id, log)
+					}
+				}
+			})
+		})
+	}
+}
+
+// A moved member must answer its seed's pings before memberlist has given up the old address. memberlist must
+// have the new one as soon as it has.
+func TestMovedMemberIsFollowedAtOnce(t *testing.T) {
+	bubble(t, func(t *testing.T, net *simnet.Net) {
+		o := options{timing: LANTiming()}
+		nodes := five(t, net, o)
+		restartAt(t, net, nodes, map[int]string{5: "10.0.0.15"}, o)
+		defer stopAll(nodes...)
+		seed := nodes[0]
+		advance(3 * time.Second)
+		if !seed.Ping(t.Context(), "n5", "") {
+			t.Errorf("n1 pings n5 at %s", seed.member("n5").Gossip)
+		}
+
+		list := seed.memberlist.Load()
+		for began := time.Now(); time.Since(began) < time.Minute; advance(50 * time.Millisecond) {
+			if list.NumMembers() < 5 {
+				advance(100 * time.Millisecond)
+				if list.NumMembers() < 5 {
+					t.Fatalf("n1 has not contacted n5:\n%s", seed.log)
+				}
+			}
+		}
+		if !strings.Contains(seed.log.String(), "Updating address") {
+			t.Errorf("memberlist still has the old address:\n%s", seed.log)
+		}
+	})
+}
+
+// A member that fails right after it has moved must be found dead.
+func TestMovedMemberFails(t *testing.T) {
+	bubble(t, func(t *testing.T, net *simnet.Net) {
+		nodes := five(t, net, options{})
+		restartAt(t, net, nodes, map[int]string{5: "10.0.0.15"}, options{})
+		defer stopAll(nodes...)
+		advance(300 * time.Millisecond)
+		net.Kill("n5")
+		await(t, 10*time.Second, "n1 n2 n3 n4", nodes[:4]...)
+	})
+}
+
+// The copy of a node must not take the node's place while the node answers. If it does so while the node is
+// unreachable for a moment, it must lose the place again.
+func TestCopyIsNotFollowed(t *testing.T) {
+	bubble(t, func(t *testing.T, net *simnet.Net) {
+		timing := LocalTiming()
+		timing.SuspicionMult = 100 // memberlist does not give up the original meanwhile
+		o := options{timing: timing, seeds: []string{"n1:7400"}}
+		a := start(t, net, 1, o)
+		original := start(t, net, 2, o)
+		await(t, 10*time.Second, "n1 n2", a, original)
+		o.host, o.ip = "elsewhere", "10.0.0.12"
+		twin := start(t, net, 2, o)
+		defer stopAll(a, original, twin)
+		listed := func() (addresses []string) { // during the next five seconds
+			for range 100 {
+				advance(50 * time.Millisecond)
+				addresses = append(addresses, a.member("n2").Gossip)
+			}
+			return slices.Compact(addresses)
+		}
+
+		if got := listed(); !slices.Equal(got, []string{original.addr}) {
+			t.Fatalf("while the original answers, n1 lists n2 at %v", got)
+		}
+		net.Partition([]string{"n2"})
+		if got := listed(); got[len(got)-1] != twin.addr {
+			t.Fatalf("while only the copy answers, n1 lists n2 at %v", got)
+		}
+		net.Heal()
+		if got := listed(); got[len(got)-1] != original.addr {
+			t.Errorf("after the original has returned, n1 lists n2 at %v", got)
+		}
+	})
+}

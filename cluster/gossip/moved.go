@@ -20,6 +20,7 @@ const reclaimAtOnce = time.Nanosecond
 type addressClaim struct {
 	member      Member // as it has appeared at the second address
 	firstSeenAt time.Time
+	checkedAt   time.Time
 	confirmed   bool // at the last check, the member answered only at the second address
 }
 
@@ -70,10 +71,14 @@ func (g *Gossip) checkAddressClaims(ctx context.Context) {
 	var checks sync.WaitGroup
 	g.mu.Lock()
 	for id, c := range g.addressClaims {
-		if id != g.cfg.NodeID && c.isPlausible(g.cfg.Timing) {
-			first, second := g.members[id], c.member
-			checks.Go(func() { g.setConfirmed(second, g.answers(ctx, second) && !g.answers(ctx, first)) })
+		isDue := time.Since(c.checkedAt) >= g.cfg.Timing.Rejoin
+		if id == g.cfg.NodeID || !isDue || !c.isPlausible(g.cfg.Timing) {
+			continue
 		}
+		c.checkedAt = time.Now()
+		g.addressClaims[id] = c
+		first, second := g.members[id], c.member
+		checks.Go(func() { g.setConfirmed(second, g.answers(ctx, second) && !g.answers(ctx, first)) })
 	}
 	g.mu.Unlock()
 	checks.Wait()

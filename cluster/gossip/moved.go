@@ -15,8 +15,8 @@ import (
 const reclaimAtOnce = time.Nanosecond
 
 // addressClaim is a second address under which a member has appeared. memberlist ignores it until it has
-// declared the first one dead. That takes six times as long if no other node confirms the suspicion, and none
-// does once the others know the second address.
+// declared the first one dead. It is quick to do so only if other nodes suspect the member too. Nodes that
+// already know the second address do not.
 type addressClaim struct {
 	member      Member // as it has appeared at the second address
 	firstSeenAt time.Time
@@ -42,7 +42,7 @@ func (g *Gossip) recordAddressClaim(existing, other *memberlist.Node) (moved boo
 	defer g.mu.Unlock()
 	c := g.addressClaims[other.Name]
 	if c.confirmed {
-		chans.Signal(g.membersChanged)
+		chans.Signal(g.membersChanged) // Members shows the claim, which may change here
 	}
 	if c.member.Gossip != hostPort(other) {
 		c = addressClaim{firstSeenAt: time.Now()}

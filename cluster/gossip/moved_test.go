@@ -25,11 +25,16 @@ func restartAt(t *testing.T, net *simnet.Net, nodes []*node, ips map[int]string,
 	}
 }
 
-// outdated describes each case in which a node does not list another one as alive at its address.
+// outdated describes each way in which a node's list of members differs from the running nodes.
 func outdated(nodes []*node) (cases []string) {
 	for _, n := range nodes {
-		for _, other := range nodes {
-			if m := n.member(other.id); !m.Alive || m.Gossip != other.addr || m.Meta.Node != other.addr {
+		members := n.Members()
+		if len(members) != len(nodes) {
+			cases = append(cases, fmt.Sprintf("%s has %d members", n.id, len(members)))
+			continue
+		}
+		for i, other := range nodes {
+			if m := members[i]; !m.Alive || m.Gossip != other.addr || m.Meta.Node != other.addr {
 				cases = append(cases, fmt.Sprintf("%s has %s at %q, alive: %t", n.id, other.id, m.Gossip, m.Alive))
 			}
 		}
@@ -127,7 +132,7 @@ func TestMovedMemberFails(t *testing.T) {
 
 // The copy of a node must not take the node's place while the node answers. If it does so while the node is
 // unreachable for a moment, it must lose the place again.
-func TestCopyIsNotFollowed(t *testing.T) {
+func TestCopyOfMember(t *testing.T) {
 	bubble(t, func(t *testing.T, net *simnet.Net) {
 		timing := LocalTiming()
 		timing.SuspicionMult = 100 // memberlist does not give up the original meanwhile
@@ -149,6 +154,11 @@ func TestCopyIsNotFollowed(t *testing.T) {
 		if got := listed(); !slices.Equal(got, []string{original.addr}) {
 			t.Fatalf("while the original answers, n1 lists n2 at %v", got)
 		}
+		net.Partition([]string{"n1"})
+		if got := listed(); !slices.Equal(got, []string{original.addr}) {
+			t.Fatalf("while neither answers, n1 lists n2 at %v", got)
+		}
+		net.Heal()
 		net.Partition([]string{"n2"})
 		if got := listed(); got[len(got)-1] != twin.addr {
 			t.Fatalf("while only the copy answers, n1 lists n2 at %v", got)

@@ -33,7 +33,7 @@ type Config struct {
 	Meta    Meta              // initial metadata; see UpdateMeta
 	Seeds   []string          // "host:port" of nodes to join, retried forever
 	// Known returns the addresses of the cluster's nodes according to the
-	// replicated state. It must not block. May be nil.
+	// replicated state. It must not block, and may call Members. May be nil.
 	Known func() []string
 	// Own returns the address to gossip, and a channel that is closed when it changes. Gossip does not start
 	// while the address is invalid. nil = the advertised address, which must resolve at the start.
@@ -102,7 +102,6 @@ type Gossip struct {
 	membersChanged  chan struct{} // size 1
 	metaChanged     chan struct{} // size 1: meta changed
 	memberMoved     chan struct{} // size 1: a moved member's old address was declared dead
-	addressClaimed  chan struct{} // size 1: a member has appeared at a second address
 	logBudget       logBudget
 	memberlist      atomic.Pointer[memberlist.Memberlist] // nil while none runs
 	packetsReceived atomic.Uint64                         // number of packets received
@@ -138,8 +137,8 @@ func New(cfg Config) (*Gossip, error) {
 	}
 	g := &Gossip{
 		cfg: cfg, membersChanged: make(chan struct{}, 1), metaChanged: make(chan struct{}, 1),
-		memberMoved: make(chan struct{}, 1), addressClaimed: make(chan struct{}, 1),
-		meta: meta, clusterHash: HashCluster(cfg.Meta.ClusterID), lobbyName: rand.Text(),
+		memberMoved: make(chan struct{}, 1),
+		meta:        meta, clusterHash: HashCluster(cfg.Meta.ClusterID), lobbyName: rand.Text(),
 		members: map[string]Member{}, addressClaims: map[string]addressClaim{}, lastWarnings: map[string]string{},
 	}
 	g.broadcasts.NumNodes = func() int { return int(g.aliveCount.Load()) }

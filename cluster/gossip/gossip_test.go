@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -44,6 +45,7 @@ type node struct {
 	log      *logRecorder
 	cancel   context.CancelFunc
 	ended    chan struct{}
+	checks   atomic.Int64 // how often others have checked that the node answers
 }
 
 type options struct {
@@ -110,6 +112,7 @@ func start(t *testing.T, net *simnet.Net, i int, o options) *node {
 		running.Go(func() { mux.Run(muxCtx) }) // fails when the host is killed
 		running.Go(func() {
 			for conn, err := calls.Accept(); err == nil; conn, err = calls.Accept() {
+				n.checks.Add(1)
 				conn.Close()
 			}
 		})

@@ -2,11 +2,13 @@ package gossip
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/holdfast-cluster/holdfast/internal/sys/beat"
 	"github.com/holdfast-cluster/holdfast/internal/sys/chans"
 	"github.com/holdfast-cluster/holdfast/transport"
 )
@@ -21,7 +23,7 @@ type addressClaim struct {
 	member      Member // as it has appeared at the second address
 	firstSeenAt time.Time
 	checkedAt   time.Time
-	confirmed   bool // at the last check, the member answered only at the second address
+	confirmed   bool // at the last check, the second address was known, and the member answered only there
 }
 
 // isPlausible reports whether memberlist may still be about to declare the first address dead.
@@ -46,28 +48,31 @@ func (g *Gossip) recordAddressClaim(existing, other *memberlist.Node) (moved boo
 	}
 	if c.member.Gossip != hostPort(other) {
 		c = addressClaim{firstSeenAt: time.Now()}
-		chans.Signal(g.addressClaimed)
 	}
 	c.member = Member{ID: other.Name, Gossip: hostPort(other), Meta: is, Hash: hash, Alive: true, Since: c.firstSeenAt}
 	g.addressClaims[other.Name] = c
 	return c.isPlausible(g.cfg.Timing)
 }
 
-// watchAddressClaims checks each new claim at once, until ctx ends. It repeats the checks, because a confirmed
-// claim may come from the copy of a node that was unreachable for a moment.
+// watchAddressClaims checks the claims until ctx ends. It repeats the checks, because a confirmed claim may come
+// from the copy of a node that was unreachable for a moment.
 func (g *Gossip) watchAddressClaims(ctx context.Context) {
-	for ctx.Err() == nil {
-		g.checkAddressClaims(ctx)
-		select {
-		case <-time.After(g.cfg.Timing.Rejoin):
-		case <-g.addressClaimed:
-		case <-ctx.Done():
+	for beat.Wait(ctx, g.cfg.Timing.Probe) {
+		if g.hasAddressClaims() {
+			g.checkAddressClaims(ctx, g.cfg.Known())
 		}
 	}
 }
 
-// checkAddressClaims finds out which members answer only at their second address.
-func (g *Gossip) checkAddressClaims(ctx context.Context) {
+func (g *Gossip) hasAddressClaims() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return len(g.addressClaims) > 0
+}
+
+// checkAddressClaims finds out which members answer only at their second address. That address must also be among
+// the known ones. Otherwise it may belong to the copy of a member that all other nodes can still reach.
+func (g *Gossip) checkAddressClaims(ctx context.Context, known []string) {
 	var checks sync.WaitGroup
 	g.mu.Lock()
 	for id, c := range g.addressClaims {
@@ -75,9 +80,13 @@ func (g *Gossip) checkAddressClaims(ctx context.Context) {
 		if id == g.cfg.NodeID || !isDue || !c.isPlausible(g.cfg.Timing) {
 			continue
 		}
+		first, second := g.members[id], c.member
+		if !slices.Contains(known, second.Node) {
+			checks.Go(func() { g.setConfirmed(second, false) })
+			continue
+		}
 		c.checkedAt = time.Now()
 		g.addressClaims[id] = c
-		first, second := g.members[id], c.member
 		checks.Go(func() { g.setConfirmed(second, g.answers(ctx, second) && !g.answers(ctx, first)) })
 	}
 	g.mu.Unlock()

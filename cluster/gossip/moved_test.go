@@ -11,6 +11,18 @@ import (
 	"github.com/holdfast-cluster/holdfast/internal/testing/simnet"
 )
 
+// replicated stands for the addresses in the replicated state.
+type replicated struct{ addresses atomic.Pointer[[]string] }
+
+func replicate(addresses ...string) *replicated {
+	r := new(replicated)
+	r.set(addresses...)
+	return r
+}
+
+func (r *replicated) set(addresses ...string) { r.addresses.Store(&addresses) }
+func (r *replicated) get() []string           { return *r.addresses.Load() }
+
 // restartAt restarts nodes at other IP addresses, with n1 as their seed. The keys are the nodes' numbers.
 func restartAt(t *testing.T, net *simnet.Net, nodes []*node, ips map[int]string, o options) {
 	t.Helper()
@@ -53,9 +65,8 @@ func TestMovedMembers(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, net *simnet.Net) {
 				// A node can miss any broadcast. So real nodes also have the addresses in the replicated state.
-				var replicated atomic.Pointer[[]string]
-				replicated.Store(new([]string))
-				o := options{timing: LANTiming(), known: func() []string { return *replicated.Load() }}
+				state := replicate()
+				o := options{timing: LANTiming(), known: state.get}
 				nodes := five(t, net, o)
 				restartAt(t, net, nodes, ips, o)
 				defer stopAll(nodes...)
@@ -65,7 +76,7 @@ func TestMovedMembers(t *testing.T) {
 				for _, n := range nodes {
 					addresses = append(addresses, n.addr)
 				}
-				replicated.Store(&addresses)
+				state.set(addresses...)
 
 				for ; len(outdated(nodes)) > 0; advance(50 * time.Millisecond) {
 					if time.Since(began) > 25*time.Second {
@@ -93,7 +104,7 @@ func TestMovedMembers(t *testing.T) {
 // have the new one as soon as it has.
 func TestMovedMemberIsFollowedAtOnce(t *testing.T) {
 	bubble(t, func(t *testing.T, net *simnet.Net) {
-		o := options{timing: LANTiming()}
+		o := options{timing: LANTiming(), known: replicate("10.0.0.15:7400").get}
 		nodes := five(t, net, o)
 		restartAt(t, net, nodes, map[int]string{5: "10.0.0.15"}, o)
 		defer stopAll(nodes...)
@@ -121,8 +132,9 @@ func TestMovedMemberIsFollowedAtOnce(t *testing.T) {
 // A member that fails right after it has moved must be found dead.
 func TestMovedMemberFails(t *testing.T) {
 	bubble(t, func(t *testing.T, net *simnet.Net) {
-		nodes := five(t, net, options{})
-		restartAt(t, net, nodes, map[int]string{5: "10.0.0.15"}, options{})
+		o := options{known: replicate("10.0.0.15:7400").get}
+		nodes := five(t, net, o)
+		restartAt(t, net, nodes, map[int]string{5: "10.0.0.15"}, o)
 		defer stopAll(nodes...)
 		advance(300 * time.Millisecond)
 		net.Kill("n5")
@@ -130,18 +142,47 @@ func TestMovedMemberFails(t *testing.T) {
 	})
 }
 
-// The copy of a node must not take the node's place while the node answers. If it does so while the node is
-// unreachable for a moment, it must lose the place again.
+// A member that cannot reach a node must not take the node's copy for it, and must warn of the copy.
+func TestCopyOfUnreachableMember(t *testing.T) {
+	bubble(t, func(t *testing.T, net *simnet.Net) {
+		o := options{timing: LANTiming(), known: replicate("10.0.0.5:7400").get}
+		nodes := five(t, net, o)
+		a, original := nodes[0], nodes[4]
+		net.Cut("n1", "n5")
+		o.host, o.ip, o.seeds = "elsewhere", "10.0.0.15", []string{"n1:7400"}
+		twin := start(t, net, 5, o)
+		defer stopAll(append(nodes, twin)...)
+
+		for began := time.Now(); !strings.Contains(a.log.String(), "used by two nodes"); advance(time.Second) {
+			if got := a.member("n5").Gossip; got != original.addr {
+				t.Fatalf("n1 lists n5 at %s", got)
+			}
+			if time.Since(began) > 10*time.Minute {
+				t.Fatalf("n1 does not warn:\n%s", a.log)
+			}
+		}
+	})
+}
+
+// twoAndACopy starts n1, n2, and then a copy of n2 at 10.0.0.12.
+func twoAndACopy(t *testing.T, net *simnet.Net, state *replicated) (a, original, twin *node) {
+	t.Helper()
+	timing := LocalTiming()
+	timing.SuspicionMult = 100 // memberlist does not give up the original during the test
+	o := options{timing: timing, seeds: []string{"n1:7400"}, known: state.get}
+	a = start(t, net, 1, o)
+	original = start(t, net, 2, o)
+	await(t, 10*time.Second, "n1 n2", a, original)
+	o.host, o.ip = "elsewhere", "10.0.0.12"
+	return a, original, start(t, net, 2, o)
+}
+
+// Even if the cluster knows its address, the copy of a node must not take the node's place while the node answers.
+// If it does so while the node is unreachable for a moment, it must lose the place again.
 func TestCopyOfMember(t *testing.T) {
 	bubble(t, func(t *testing.T, net *simnet.Net) {
-		timing := LocalTiming()
-		timing.SuspicionMult = 100 // memberlist does not give up the original meanwhile
-		o := options{timing: timing, seeds: []string{"n1:7400"}}
-		a := start(t, net, 1, o)
-		original := start(t, net, 2, o)
-		await(t, 10*time.Second, "n1 n2", a, original)
-		o.host, o.ip = "elsewhere", "10.0.0.12"
-		twin := start(t, net, 2, o)
+		state := replicate("10.0.0.12:7400")
+		a, original, twin := twoAndACopy(t, net, state)
 		defer stopAll(a, original, twin)
 		listed := func() (addresses []string) { // during the next five seconds
 			for range 100 {
@@ -165,7 +206,29 @@ func TestCopyOfMember(t *testing.T) {
 		}
 		net.Heal()
 		if got := listed(); got[len(got)-1] != original.addr {
-			t.Errorf("after the original has returned, n1 lists n2 at %v", got)
+			t.Fatalf("after the original has returned, n1 lists n2 at %v", got)
+		}
+		net.Partition([]string{"n2"})
+		if got := listed(); got[len(got)-1] != twin.addr {
+			t.Fatalf("while only the copy answers again, n1 lists n2 at %v", got)
+		}
+		state.set(original.addr)
+		if got := listed(); got[len(got)-1] != original.addr {
+			t.Errorf("after the cluster has dropped the copy's address, n1 lists n2 at %v", got)
+		}
+	})
+}
+
+// A member's second address is checked once per round.
+func TestAddressChecksAreSpaced(t *testing.T) {
+	bubble(t, func(t *testing.T, net *simnet.Net) {
+		const rounds = 5
+		a, original, twin := twoAndACopy(t, net, replicate("10.0.0.12:7400"))
+		defer stopAll(a, original, twin)
+
+		advance(rounds * LocalTiming().Rejoin)
+		if got := twin.checks.Load(); got < rounds-1 || got > rounds+1 {
+			t.Errorf("the second address was checked %d times in %d rounds", got, rounds)
 		}
 	})
 }

@@ -109,6 +109,8 @@ type Gossip struct {
 	resolvedNames   map[string][]string                   // the last addresses of each name; only rejoin uses it
 	lobbyName       string                                // the random member name that this process has in the lobby
 
+	knownMu sync.Mutex // held while Config.Known runs; taken before mu
+
 	mu               sync.Mutex // never held while memberlist is called
 	started          bool
 	meta             []byte

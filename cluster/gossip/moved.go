@@ -59,7 +59,7 @@ func (g *Gossip) recordAddressClaim(existing, other *memberlist.Node) (moved boo
 func (g *Gossip) watchAddressClaims(ctx context.Context) {
 	for beat.Wait(ctx, g.cfg.Timing.Probe) {
 		if g.hasAddressClaims() {
-			g.checkAddressClaims(ctx, g.cfg.Known())
+			g.checkAddressClaims(ctx, g.knownAddresses())
 		}
 	}
 }

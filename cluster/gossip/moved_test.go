@@ -136,7 +136,11 @@ func TestMovedMemberFails(t *testing.T) {
 		nodes := five(t, net, o)
 		restartAt(t, net, nodes, map[int]string{5: "10.0.0.15"}, o)
 		defer stopAll(nodes...)
-		advance(300 * time.Millisecond)
+		for began := time.Now(); nodes[0].member("n5").Gossip != nodes[4].addr; advance(10 * time.Millisecond) {
+			if time.Since(began) > 10*time.Second {
+				t.Fatal("n1 does not list n5 at its new address")
+			}
+		}
 		net.Kill("n5")
 		await(t, 10*time.Second, "n1 n2 n3 n4", nodes[:4]...)
 	})
@@ -229,6 +233,29 @@ func TestAddressChecksAreSpaced(t *testing.T) {
 		advance(rounds * LocalTiming().Rejoin)
 		if got := twin.checks.Load(); got < rounds-1 || got > rounds+1 {
 			t.Errorf("the second address was checked %d times in %d rounds", got, rounds)
+		}
+	})
+}
+
+// Config.Known need not be safe for concurrent use, and may reuse its result. Only the race detector fails this test.
+func TestKnownIsCalledSerially(t *testing.T) {
+	bubble(t, func(t *testing.T, net *simnet.Net) {
+		var buffer []string
+		known := func() []string {
+			buffer = append(buffer[:0], "10.0.0.12:7400")
+			return buffer
+		}
+		a := start(t, net, 1, options{known: known})
+		o := options{seeds: []string{"n1:7400"}}
+		original := start(t, net, 2, o)
+		await(t, 10*time.Second, "n1 n2", a, original)
+		o.host, o.ip = "elsewhere", "10.0.0.12"
+		twin := start(t, net, 2, o)
+		defer stopAll(a, original, twin)
+
+		advance(time.Minute)
+		if twin.checks.Load() == 0 {
+			t.Error("n1 has not checked the second address")
 		}
 	})
 }

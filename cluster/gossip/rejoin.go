@@ -89,10 +89,17 @@ func oneLine(err error) string {
 	return strings.Join(texts, "; ")
 }
 
+// knownAddresses calls Config.Known, which need not be safe for concurrent use and may reuse its result.
+func (g *Gossip) knownAddresses() []string {
+	g.knownMu.Lock()
+	defer g.knownMu.Unlock()
+	return slices.Clone(g.cfg.Known())
+}
+
 // missingAddresses returns the addresses (ip:port) of seeds, known nodes and former members that
 // do not belong to a live member.
 func (g *Gossip) missingAddresses(ctx context.Context, own string) []string {
-	wanted := append(slices.Clone(g.cfg.Seeds), g.cfg.Known()...)
+	wanted := append(slices.Clone(g.cfg.Seeds), g.knownAddresses()...)
 	for _, m := range g.Members() {
 		// In the lobby, dead nodes are not contacted again. An unrelated node may have the address by now, and
 		// without a cluster id this node could not recognize it as a stranger.

@@ -429,3 +429,25 @@ func TestPingWithoutAddressLogsNoError(t *testing.T) {
 		}
 	})
 }
+
+// Nodes must find each other even if one of these fields of their Timing is 0.
+func TestTimingWithZeroField(t *testing.T) {
+	for name, unset := range map[string]func(*Timing){
+		"Probe":         func(t *Timing) { t.Probe = 0 },
+		"ProbeTimeout":  func(t *Timing) { t.ProbeTimeout = 0 },
+		"Gossip":        func(t *Timing) { t.Gossip = 0 },
+		"PushPull":      func(t *Timing) { t.PushPull = 0 },
+		"Reclaim":       func(t *Timing) { t.Reclaim = 0 },
+		"SuspicionMult": func(t *Timing) { t.SuspicionMult = 0 },
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T, net *simnet.Net) {
+				o := options{timing: LocalTiming(), seeds: []string{"n1:7400"}}
+				unset(&o.timing)
+				a, b := start(t, net, 1, o), start(t, net, 2, o)
+				defer stopAll(a, b)
+				await(t, 10*time.Second, "n1 n2", a, b)
+			})
+		})
+	}
+}

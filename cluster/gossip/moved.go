@@ -57,6 +57,9 @@ func (g *Gossip) recordAddressClaim(existing, other *memberlist.Node) (moved boo
 // watchAddressClaims checks the claims until ctx ends. It repeats the checks, because a confirmed claim may come
 // from the copy of a node that was unreachable for a moment.
 func (g *Gossip) watchAddressClaims(ctx context.Context) {
+	if g.cfg.Timing.Probe <= 0 {
+		return // without probes, no claim is plausible
+	}
 	for beat.Wait(ctx, g.cfg.Timing.Probe) {
 		if g.hasAddressClaims() {
 			g.checkAddressClaims(ctx, g.knownAddresses())

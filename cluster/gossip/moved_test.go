@@ -237,7 +237,7 @@ func TestAddressChecksAreSpaced(t *testing.T) {
 	})
 }
 
-// Config.Known need not be safe for concurrent use, and may reuse its result. Only the race detector fails this test.
+// Config.Known need not be safe for concurrent use. Only the race detector fails this test.
 func TestKnownIsCalledSerially(t *testing.T) {
 	bubble(t, func(t *testing.T, net *simnet.Net) {
 		var buffer []string
@@ -258,4 +258,15 @@ func TestKnownIsCalledSerially(t *testing.T) {
 			t.Error("n1 has not checked the second address")
 		}
 	})
+}
+
+// Config.Known may reuse its result, while another goroutine still reads the addresses of the call before.
+func TestKnownMayReuseItsResult(t *testing.T) {
+	buffer := []string{"10.0.0.1:7400"}
+	g := &Gossip{cfg: Config{Known: func() []string { return buffer }}}
+	addresses := g.knownAddresses()
+	buffer[0] = "10.0.0.2:7400"
+	if addresses[0] != "10.0.0.1:7400" {
+		t.Errorf("the addresses have changed to %v", addresses)
+	}
 }

@@ -3,6 +3,7 @@ package dispatch_test
 import (
 	"errors"
 	"testing"
+	"testing/synctest"
 
 	"github.com/google/uuid"
 
@@ -30,6 +31,33 @@ func TestW20FullServers(t *testing.T) {
 		}
 		if a := workers[0].must(api.SyncRequest{}); a.ValidMS == 0 {
 			t.Errorf("a renewal gets %+v", a)
+		}
+	})
+}
+
+// A worker often starts before its pool exists. If the pool is created while the leader confirms the refusal, the
+// worker joins with that same request. A refusal that stays true is not sent to the leader again.
+func TestJoinWhilePoolIsCreated(t *testing.T) {
+	bubble(t, 1, api.PoolPut{}, func(t *testing.T, c *testcluster.Cluster) {
+		s := serve(t, c, 1)
+		in := &api.SyncRequest{Process: uuid.NewString()}
+		_, err := s.Sync(t.Context(), "late", in)
+		if calls, _ := s.sent(); codeOf(err) != api.UnknownPool || calls != 1 {
+			t.Errorf("without the pool, after %d calls to the leader: %v", calls, err)
+		}
+
+		joined := make(chan error, 1)
+		go func() {
+			_, err := s.Sync(t.Context(), "late", in)
+			joined <- err
+		}()
+		synctest.Wait() // the leader has found no pool, and waits to confirm its term
+		c.CreatePool("late", api.PoolPut{})
+		if err := <-joined; err != nil {
+			t.Errorf("while the pool is created: %v", err)
+		}
+		if n := c.View(1).MembersOf("late").Workers.Len(); n != 1 {
+			t.Errorf("the pool has %d workers, want 1", n)
 		}
 	})
 }

@@ -87,7 +87,14 @@ func (d *Dispatcher) join(ctx context.Context, asked *sessions.Sync) (*api.SyncA
 		return nil, err
 	}
 	t := &ticket{sync: asked}
-	if err := d.submit(ctx, d.joins, t, true, nil); err != nil {
+	err := d.submit(ctx, d.joins, t, true, nil)
+	if t.granted.Load() && t.verdict.Code == placement.NotReady {
+		// The state has overtaken the request, as when its pool has just been created. Told to retry, the worker
+		// would wait for up to two seconds.
+		t = &ticket{sync: asked}
+		err = d.submit(ctx, d.joins, t, true, nil)
+	}
+	if err != nil {
 		return nil, err
 	}
 	view := d.node.View()

@@ -86,6 +86,7 @@ linters:
             - github.com/holdfast-cluster/holdfast/scheduler
             - github.com/fxamacker/cbor/v2
             - github.com/tidwall/btree
+            - golang.org/x/text/unicode/rangetable
         clients: # programs that only talk to a cluster link no other module
           files:
             - "${config-path}/api/*.go"

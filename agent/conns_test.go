@@ -60,6 +60,7 @@ func ended(c net.Conn) string {
 // Headers that arrive slowly or never end, connections without requests, and OPTIONS *
 // with an incomplete body must all time out.
 func TestSlowHead(t *testing.T) {
+	manyHeaders := strings.Repeat("X: x\r\n", 1000)
 	for _, c := range []struct {
 		name, sent, endless, want string
 		after                     time.Duration
@@ -68,6 +69,7 @@ func TestSlowHead(t *testing.T) {
 		{"half a head", "GET /livez HTTP/1.1\r\nHost: x\r\nX-", "", "", headerTimeout},
 		{"a byte a second", "GET /livez HTTP/1.1\r\nHost: x\r\nX-", "x", "", headerTimeout},
 		{"too long a head", "GET /livez HTTP/1.1\r\nHost: x\r\nX: " + strings.Repeat("x", headerBytesMax+8<<10), "", "431 ", time.Second},
+		{"many headers", "GET / HTTP/1.1\r\nHost: x\r\n" + manyHeaders + "\r\n", "", "200 ", idleTimeout},
 		{"junk", "\x00\x01\x02\r\n\r\n", "", "400 ", time.Second},
 		{"no second request", "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n", "", "200 ", idleTimeout},
 	} {

@@ -50,6 +50,7 @@ func newService(name, port string, m *meter, handler http.Handler) *service {
 		DisableGeneralOptionsHandler: true,
 
 		ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: headerBytesMax,
+		MaxHeaderValueCount: headerBytesMax, // so only their size is limited
 	}
 	return s
 }

@@ -40,7 +40,7 @@ func newOutsideModule(t *testing.T) outsideModule {
 	if err := os.Symlink(root, m.clone()); err != nil {
 		t.Fatal(err)
 	}
-	m.write("go.mod", "module user\ngo 1.26.0\n")
+	m.write("go.mod", "module user\ngo 1.27.0\n")
 	m.write("go.sum", source{file: "go.sum"}.read(t))
 	m.run(fmt.Sprintf("go mod edit -require %s@v0.0.0 -replace %[1]s=../holdfast", holdfastModule))
 	return m

@@ -5,6 +5,11 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
+	"strconv"
+	"strings"
+	"unicode"
+
+	"golang.org/x/text/unicode/rangetable"
 
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -72,18 +77,33 @@ func writeNodeFingerprint(w io.Writer, n *placement.Node) {
 	if eligibility == placement.Drained { // finishing a drain must not change the basis
 		eligibility = placement.Draining
 	}
-	fmt.Fprintf(w, "%q %q %q %t %d %q %q %d %d", n.ID, n.State, eligibility, n.Absent(), int64(n.Weight),
-		n.Zone, n.Rack, n.CapacityBytes, int64(n.LoadCapacity))
+	fmt.Fprintf(w, "%q %q %q %t %d %s %s %d %d", n.ID, n.State, eligibility, n.Absent(), int64(n.Weight),
+		stableQuote(n.Zone), stableQuote(n.Rack), n.CapacityBytes, int64(n.LoadCapacity))
 	for _, l := range n.Labels {
-		fmt.Fprintf(w, " label %q %q", l.Key, l.Value)
+		fmt.Fprintf(w, " label %q %s", l.Key, stableQuote(l.Value))
 	}
 	for _, c := range n.Capabilities {
-		fmt.Fprintf(w, " capability %q %q %b", c.Key, c.Text, c.Number)
+		fmt.Fprintf(w, " capability %q %s %b", c.Key, stableQuote(c.Text), c.Number)
 	}
 	for _, r := range n.Resources {
 		fmt.Fprintf(w, " resource %q %d", r.Name, int64(r.Amount))
 	}
 	fmt.Fprintln(w)
+}
+
+// stableQuote is [strconv.Quote] with the tables of Unicode 15, which Go 1.26 has. A later Go no longer
+// escapes the characters that were added since, so its nodes would judge a plan differently.
+func stableQuote(s string) string {
+	assigned := rangetable.Assigned("15.0.0")
+	var out strings.Builder
+	for _, r := range strconv.Quote(s) {
+		if unicode.Is(assigned, r) {
+			out.WriteRune(r)
+		} else {
+			out.WriteString(strings.Trim(strconv.QuoteRuneToASCII(r), "'"))
+		}
+	}
+	return out.String()
 }
 
 // Check returns a refusal if the state no longer matches the fingerprint.

@@ -2,10 +2,13 @@ package fsm
 
 import (
 	"bytes"
+	"crypto/sha256"
+	"encoding/hex"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+	"unicode"
 
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -123,5 +126,26 @@ func TestPlanActs(t *testing.T) {
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// Apply compares fingerprints, so they must not depend on the version of Go, which brings its own version
+// of Unicode. The sum is that of 0.5.0, built with Go 1.26.
+func TestPlanBasisOfEveryCharacter(t *testing.T) {
+	var all strings.Builder
+	for r := range unicode.MaxRune + 1 {
+		all.WriteRune(r)
+	}
+	text := all.String() + "\xff"
+	sum := sha256.New()
+	writeNodeFingerprint(sum, &placement.Node{
+		Zone:         text,
+		Rack:         text,
+		Labels:       placement.Labels{{Key: "team", Value: text}},
+		Capabilities: placement.Capabilities{{Key: "gpu", Text: text}},
+	})
+	const want = "b245860a32b09f33752ecd0c24057818f0e59cd36ab4cd896f153bbb7794fb93"
+	if got := hex.EncodeToString(sum.Sum(nil)); got != want {
+		t.Errorf("got %s, want %s", got, want)
 	}
 }

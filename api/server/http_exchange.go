@@ -18,6 +18,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/server/internal/strictjson"
 	"github.com/holdfast-cluster/holdfast/fsm"
+	"github.com/holdfast-cluster/holdfast/internal/sys/linger"
 	"github.com/holdfast-cluster/holdfast/internal/text/textfile"
 )
 
@@ -70,7 +71,7 @@ func exchangeOf(ctx context.Context) *exchange {
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.handler.ServeHTTP(w, r) }
 
 func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
-	out := &outcomeWriter{ResponseWriter: w}
+	out := &outcomeWriter{ResponseWriter: w, expects: linger.Expects(r)}
 	defer s.discardBody(out, r)                 // last, when the request no longer counts against a limit
 	w.Header().Set("Cache-Control", "no-store") // contents and the files of the page replace it
 	r = probeAsGet(r)
@@ -304,9 +305,10 @@ func checkText(field, text string, limit int) *api.Problem {
 // outcomeWriter records the status of the answer.
 type outcomeWriter struct {
 	http.ResponseWriter
-	status int
-	upload bool   // the request has a body that is streamed, over HTTP/1
-	leave  func() // gives back its place in the gate; nil: it has none
+	status  int
+	upload  bool   // the request has a body that is streamed, over HTTP/1
+	expects bool   // its sender has asked for 100 Continue
+	leave   func() // gives back its place in the gate; nil: it has none
 }
 
 func (w *outcomeWriter) leaveGate() {
@@ -322,7 +324,7 @@ func (w *outcomeWriter) WriteHeader(status int) {
 	if w.status == 0 {
 		w.status = status
 	}
-	if w.upload && status >= http.StatusBadRequest {
+	if (w.upload || w.expects) && status >= http.StatusBadRequest {
 		w.Header().Set("Connection", "close") // else net/http waits for more of the body before it answers
 	}
 	w.ResponseWriter.WriteHeader(status)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/internal/limits"
+	"github.com/holdfast-cluster/holdfast/internal/sys/linger"
 )
 
 // Limits are the limits of concurrent requests on each port of a node. Further requests are refused with
@@ -198,14 +199,12 @@ func (s *Server) limitBody(w http.ResponseWriter, r *http.Request) {
 }
 
 // discardBody sends an error that has been written, and reads on until the sender has seen it and
-// stops. Closing a connection with unread data resets it, and the sender would report that instead.
-// net/http prevents this itself only for short bodies, and not after "Expect: 100-continue" or
+// stops. net/http does so itself only for short bodies, and not after "Expect: 100-continue" or
 // "Connection: close".
 func (s *Server) discardBody(w *outcomeWriter, r *http.Request) {
-	closes := w.upload || r.Header.Get("Expect") != "" || r.Close && r.ContentLength != 0
-	if w.status >= http.StatusBadRequest && closes && http.NewResponseController(w).Flush() == nil {
-		s.limitBody(w, r)
-		_, _ = io.Copy(io.Discard, r.Body) // fails when the sender stops
+	closes := w.upload || w.expects || r.Close && r.ContentLength != 0
+	if w.status >= http.StatusBadRequest && closes {
+		linger.Discard(w, r, s.limits.BodyTimeout)
 	}
 }
 

@@ -33,6 +33,12 @@ func (l pipeListener) Accept() (net.Conn, error) {
 func (l pipeListener) Close() error   { return nil }
 func (l pipeListener) Addr() net.Addr { return &net.IPAddr{} }
 
+// halfCloser is the server's end of a pipe. Like TCP, it shows the end of the answer when the server stops
+// writing, which net/http does half a second before it closes a connection with an unread body.
+type halfCloser struct{ net.Conn }
+
+func (c halfCloser) CloseWrite() error { return c.Close() }
+
 // pipes serves a handler until the test ends. It returns a function that opens a connection.
 func pipes(t *testing.T, h http.Handler) func() net.Conn {
 	t.Helper()
@@ -46,11 +52,12 @@ func pipes(t *testing.T, h http.Handler) func() net.Conn {
 			t.Error(err)
 		}
 		<-served
+		time.Sleep(time.Second) // for the goroutine of a half-closed connection to end
 	})
 	return func() net.Conn {
 		near, far := net.Pipe()
 		t.Cleanup(func() { near.Close() })
-		l <- far
+		l <- halfCloser{far}
 		return near
 	}
 }
@@ -216,6 +223,33 @@ func TestSlowContentHears(t *testing.T) {
 			t.Errorf("what it still sent: %v", err)
 		}
 	})
+}
+
+// A sender that is refused before 100 Continue may send its body all the same.
+func TestRefusalBeforeContinue(t *testing.T) {
+	for _, line := range []string{"PUT /v1/chains/c/content?timeout=x", "POST /nowhere"} {
+		t.Run(line, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				_, s := newBackend(t).serve("n1")
+				near := pipes(t, s)()
+				defer near.Close()
+				const size = 2 << 20
+				fmt.Fprintf(near, "%s HTTP/1.1\r\nHost: x\r\nExpect: 100-continue\r\nContent-Length: %d\r\n\r\n", line, size)
+				answers := bufio.NewReader(near)
+				if status, _ := answerOf(t, answers); status < http.StatusBadRequest {
+					t.Errorf("got status %d, want a refusal", status)
+				}
+				began := time.Now()
+				if _, err := near.Write(make([]byte, size)); err != nil {
+					t.Errorf("the connection was closed while the sender still wrote: %v", err)
+				}
+				closes(t, answers)
+				if took := time.Since(began); took > 0 {
+					t.Errorf("the connection was held for %v after the body", took)
+				}
+			})
+		})
+	}
 }
 
 // A sender that expects 100 Continue, as curl does, gets the whole error of a failed upload, and

@@ -12,6 +12,7 @@ import (
 	"image/color"
 	"image/png"
 	"io"
+	"iter"
 	"maps"
 	"os"
 	"os/exec"
@@ -22,9 +23,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chromedp/cdproto/cdp"
 	"github.com/chromedp/cdproto/emulation"
-	"github.com/chromedp/cdproto/log"
-	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
 )
 
@@ -67,7 +67,7 @@ func launch(t *testing.T) *chromium {
 		}
 		t.Skip("no Chromium is installed: apt-get install chromium")
 	}
-	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(path), chromedp.WSURLReadTimeout(patience))
+	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(path))
 	if os.Geteuid() == 0 {
 		options = append(options, chromedp.NoSandbox) // Chromium does not start without it as root
 	}
@@ -75,7 +75,7 @@ func launch(t *testing.T) *chromium {
 	t.Cleanup(end)
 	ctx, end = chromedp.NewContext(ctx)
 	t.Cleanup(end)
-	if err := chromedp.Run(ctx); err != nil { // the browser ends with the context of the first call
+	if err := chromedp.Do(ctx); err != nil { // the browser ends with the context of the first call
 		t.Fatal(err)
 	}
 	return &chromium{t, ctx}
@@ -87,7 +87,6 @@ func (c *chromium) open(address string) *tab {
 	ctx, end := chromedp.NewContext(c.ctx)
 	c.t.Cleanup(end)
 	tab := &tab{t: c.t, ctx: ctx}
-	chromedp.ListenTarget(ctx, tab.listen)
 	c.t.Cleanup(func() {
 		tab.mu.Lock()
 		defer tab.mu.Unlock()
@@ -97,51 +96,63 @@ func (c *chromium) open(address string) *tab {
 			}
 		}
 	})
-	if err := chromedp.Run(ctx); err != nil { // the tab ends with the context of the first call
+	if err := chromedp.Do(ctx); err != nil { // the tab ends with the context of the first call
 		c.t.Fatal(err)
 	}
-	tab.run(emulation.SetFocusEmulationEnabled(true), chromedp.EmulateViewport(1280, 900), chromedp.Navigate(address))
+	go tab.listen(chromedp.Console(ctx))
+	tab.call(emulation.SetFocusEmulationEnabled, emulation.SetFocusEmulationEnabledParams{Enabled: true})
+	tab.run(chromedp.EmulateViewport(1280, 900), chromedp.Navigate(address))
 	return tab
 }
 
-func (tab *tab) listen(event any) {
-	text := ""
-	switch e := event.(type) {
-	case *runtime.EventExceptionThrown:
-		text = e.ExceptionDetails.Error()
-	case *runtime.EventConsoleAPICalled:
-		if e.Type == runtime.APITypeError {
-			text = fmt.Sprint("console.error ", e.Args)
+// listen keeps the errors of the console, until the tab ends.
+func (tab *tab) listen(console iter.Seq2[chromedp.ConsoleMessage, error]) {
+	for message, err := range console {
+		if err != nil {
+			return
 		}
-	case *log.EventEntryAdded:
-		if e.Entry.Level == log.LevelError {
-			text = e.Entry.Text + " " + e.Entry.URL
+		if message.IsException() || message.Type == chromedp.ConsoleError {
+			tab.mu.Lock()
+			tab.errors = append(tab.errors, message.Text+" "+message.URL)
+			tab.mu.Unlock()
 		}
-	}
-	if text != "" {
-		tab.mu.Lock()
-		defer tab.mu.Unlock()
-		tab.errors = append(tab.errors, text)
 	}
 }
 
-func (tab *tab) run(actions ...chromedp.Action) {
+// get runs an action, and returns its result.
+func (tab *tab) get[T any](action chromedp.Action[T]) T {
 	tab.t.Helper()
 	ctx, end := context.WithTimeout(tab.ctx, patience)
 	defer end()
-	if err := chromedp.Run(ctx, actions...); err != nil {
-		var shown string
-		_ = chromedp.Run(tab.ctx, chromedp.Evaluate(`document.body.innerText`, &shown))
+	result, err := chromedp.Run(ctx, action)
+	if err != nil {
+		shown, _ := chromedp.Run(tab.ctx, chromedp.Evaluate[string](`document.body.innerText`))
 		tab.t.Fatalf("%v; the page shows:\n%s", err, shown)
 	}
+	return result
+}
+
+func (tab *tab) run(actions ...chromedp.Action[chromedp.Void]) {
+	tab.t.Helper()
+	for _, action := range actions {
+		tab.get(action)
+	}
+}
+
+// call sends a command of the DevTools protocol, and returns its result.
+func (tab *tab) call[P, R any](command cdp.Command[P, R], params P) R {
+	tab.t.Helper()
+	return tab.get(func(ctx context.Context, target *chromedp.Target) (R, error) {
+		return cdp.Call(ctx, target, command, params)
+	})
 }
 
 // until waits until an expression is true.
 func (tab *tab) until(expression string) {
 	tab.t.Helper()
 	// Not chromedp.Poll, which may still use the script context of the page before a navigation.
-	tab.run(chromedp.Evaluate(`(async () => { while (!await (`+expression+`)) await new Promise(requestAnimationFrame) })()`, nil,
-		func(p *runtime.EvaluateParams) *runtime.EvaluateParams { return p.WithAwaitPromise(true) }))
+	script := `(async () => { while (!await (` + expression + `)) await new Promise(requestAnimationFrame) })()`
+	tab.run(chromedp.Evaluate[chromedp.Void](script, chromedp.EvalAwaitPromise))
 }
 
 // click waits until a button can be used, and presses it.
@@ -172,13 +183,12 @@ func (tab *tab) sees(text string) {
 
 func (tab *tab) do(script string) {
 	tab.t.Helper()
-	tab.run(chromedp.Evaluate(script, nil))
+	tab.run(chromedp.Evaluate[chromedp.Void](script))
 }
 
-func (tab *tab) text(expression string) (s string) {
+func (tab *tab) text(expression string) string {
 	tab.t.Helper()
-	tab.run(chromedp.Evaluate("String("+expression+")", &s))
-	return s
+	return tab.get(chromedp.Evaluate[string]("String(" + expression + ")"))
 }
 
 // record makes the page keep what its first sentences say, from now on.
@@ -207,16 +217,13 @@ func (tab *tab) transcript() string {
 func (tab *tab) fits(name string) {
 	tab.t.Helper()
 	for _, width := range []int64{390, 1280, 2560} {
-		var over string
-		tab.run(
-			chromedp.EmulateViewport(width, map[int64]int64{390: 1500, 1280: 900, 2560: 1440}[width]),
-			chromedp.Poll(drawn, nil),
-			chromedp.Evaluate(`(() => {
+		tab.run(chromedp.EmulateViewport(width, map[int64]int64{390: 1500, 1280: 900, 2560: 1440}[width]))
+		tab.run(chromedp.Poll[chromedp.Void](drawn))
+		over := tab.text(`(() => {
 				const most = document.documentElement.clientWidth;
 				if (document.documentElement.scrollWidth <= most) return '';
 				return [...document.querySelectorAll('body *')].filter(e => e.getBoundingClientRect().right > most + 1).map(e => e.outerHTML.slice(0, 120)).slice(0, 3).join('\n') || 'the page';
-			})()`, &over),
-		)
+			})()`)
 		if over != "" {
 			tab.t.Errorf("%s: at %d pixels, this is too wide: %s", name, width, over)
 		}
@@ -230,15 +237,20 @@ func (tab *tab) fits(name string) {
 // drawn is true as soon as the page has been drawn again.
 const drawn = `new Promise(done => requestAnimationFrame(() => requestAnimationFrame(() => done(true))))`
 
-func theme(name string) chromedp.Action {
-	return emulation.SetEmulatedMedia().WithFeatures([]*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: name}})
+// theme switches to light or dark, and waits until the page has been drawn again.
+func (tab *tab) theme(name string) {
+	tab.t.Helper()
+	tab.call(emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{
+		Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: name}},
+	})
+	tab.run(chromedp.Poll[chromedp.Void](drawn))
 }
 
 func (tab *tab) picture(at string) {
 	tab.t.Helper()
 	for _, name := range []string{"light", "dark"} {
-		var data []byte
-		tab.run(theme(name), chromedp.Poll(drawn, nil), chromedp.CaptureScreenshot(&data))
+		tab.theme(name)
+		data := tab.get(chromedp.CaptureScreenshot())
 		if err := os.WriteFile(at+"-"+name+".png", tab.small(data), 0o644); err != nil {
 			tab.t.Fatal(err)
 		}
@@ -296,13 +308,12 @@ func (tab *tab) clean(name string) {
 		tab.t.Fatal(err)
 	}
 	for light, rules := range map[string]string{"light": "", "dark": "{runOnly: ['color-contrast']}"} {
-		var found string
-		tab.run(
-			theme(light), chromedp.Poll(drawn, nil),
-			chromedp.Evaluate(string(script)+";0", nil),
-			chromedp.Evaluate(`axe.run(`+rules+`).then(r => r.violations.map(v => v.id + ': ' + v.help + '\n' + v.nodes.slice(0, 3).map(n => '  ' + n.html.slice(0, 200) + ' ' + (n.any[0]?.message ?? '')).join('\n')).join('\n'))`,
-				&found, func(p *runtime.EvaluateParams) *runtime.EvaluateParams { return p.WithAwaitPromise(true) }),
-		)
+		tab.theme(light)
+		tab.do(string(script) + ";0")
+		found := tab.get(chromedp.Evaluate[string](`axe.run(`+rules+`).then(r => r.violations.map(v =>
+			v.id + ': ' + v.help + '\n' +
+			v.nodes.slice(0, 3).map(n => '  ' + n.html.slice(0, 200) + ' ' + (n.any[0]?.message ?? '')).join('\n')
+		).join('\n'))`, chromedp.EvalAwaitPromise))
 		if found != "" {
 			tab.t.Errorf("%s, %s: axe-core finds\n%s", name, light, found)
 		}

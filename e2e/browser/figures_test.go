@@ -3,7 +3,6 @@
 package browser
 
 import (
-	"context"
 	"io"
 	"net/http"
 	"net/http/httputil"
@@ -15,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chromedp/cdproto/cdp"
 	"github.com/chromedp/cdproto/page"
 	"github.com/chromedp/cdproto/performance"
 	"github.com/chromedp/chromedp"
@@ -37,14 +37,13 @@ func measured(t *testing.T) {
 // to the first sentence.
 func (tab *tab) firstSentence(address string) int {
 	tab.t.Helper()
-	tab.run(chromedp.ActionFunc(func(ctx context.Context) error {
-		_, err := page.AddScriptToEvaluateOnNewDocument(`new MutationObserver((_, o) => {
+	tab.call(page.AddScriptToEvaluateOnNewDocument, page.AddScriptToEvaluateOnNewDocumentParams{
+		Source: `new MutationObserver((_, o) => {
 			if (!document.querySelector('h1')?.innerText) return;
 			window.spoke = performance.now();
 			o.disconnect();
-		}).observe(document, { subtree: true, childList: true })`).Do(ctx)
-		return err
-	}))
+		}).observe(document, { subtree: true, childList: true })`,
+	})
 	var all []int
 	for range 9 {
 		tab.run(chromedp.Navigate(address))
@@ -129,12 +128,9 @@ func TestWinding(t *testing.T) {
 func (tab *tab) metrics() map[string]float64 {
 	tab.t.Helper()
 	all := map[string]float64{}
-	tab.run(performance.Enable(), chromedp.ActionFunc(func(ctx context.Context) error {
-		metrics, err := performance.GetMetrics().Do(ctx)
-		for _, m := range metrics {
-			all[m.Name] = m.Value
-		}
-		return err
-	}))
+	tab.call(performance.Enable, performance.EnableParams{})
+	for _, m := range tab.call(performance.GetMetrics, cdp.Empty{}).Metrics {
+		all[m.Name] = m.Value
+	}
 	return all
 }

@@ -32,8 +32,8 @@ func catch(do func() error) (err error) {
 // checkKeys visits all keys, and checks that the buckets agree. bbolt's own Check runs in another goroutine, where
 // a fault would end the process.
 func checkKeys(tx *bbolt.Tx) error {
-	var sum uint32                          // each pair of offset and key is added twice, which cancels out
-	add := func(offset, key []byte) error { //nolint:unparam // ForEach wants an error
+	var sum uint32 // each pair of offset and key is added twice, which cancels out
+	add := func(offset, key []byte) error {
 		sum ^= crc32.Update(crc32.ChecksumIEEE(offset), crc32.IEEETable, key)
 		return nil
 	}

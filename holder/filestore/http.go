@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/holder"
+	"github.com/holdfast-cluster/holdfast/internal/sys/linger"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -100,20 +101,14 @@ func (s *Store) servePut(w http.ResponseWriter, r *http.Request) {
 		Size: r.ContentLength, SHA256: query.Get("sha256"),
 	}, deadlineReader{r.Body, http.NewResponseController(w), s.cfg.StallAfter})
 	if err != nil {
+		if linger.Expects(r) {
+			w.Header().Set("Connection", "close")
+		}
 		writeError(w, err)
-		s.discardBody(w, r)
+		linger.Discard(w, r, s.cfg.StallAfter)
 		return
 	}
 	writeJSON(w, http.StatusOK, stored)
-}
-
-// discardBody sends the response, and reads on until the sender has seen it and stops. Closing a
-// connection with unread data resets it, and the sender would report that instead.
-func (s *Store) discardBody(w http.ResponseWriter, r *http.Request) {
-	control := http.NewResponseController(w)
-	if control.Flush() == nil && control.SetReadDeadline(time.Now().Add(s.cfg.StallAfter)) == nil {
-		_, _ = io.Copy(io.Discard, r.Body) // fails when the sender stops
-	}
 }
 
 // deadlineReader fails if the sender sends nothing for limit.

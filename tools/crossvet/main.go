@@ -53,7 +53,7 @@ func check(dir, system, tags string, patterns []string) error {
 	}
 
 	analyzers := slices.DeleteFunc(slices.Clone(vet.Suite), func(a *analysis.Analyzer) bool {
-		return a.Name == "scannererr" || a.Name == "sqlrowserr" // the vet of Go 1.26 has neither
+		return a.Name == "scannererr" || a.Name == "sqlrowserr" // the vet of Go 1.27 has neither
 	})
 	graph, err := checker.Analyze(analyzers, roots, nil)
 	if err != nil {

@@ -5,8 +5,8 @@ check: test fmt-check ui-check lint compat modules race-short sweep-short sim-sh
 # The tools have their own module, so that their dependencies are not ours. They are built into
 # bin, because `go tool` ignores the flags above, and would compile the standard library again.
 BUILD_TOOL = $(GO) build -C tools -buildvcs=false '-gcflags=github.com/...=$(NO_INLINE)' -o $(CURDIR)/bin/
-# CI takes golangci-lint from conda-forge, because it takes minutes to compile.
-GOLANGCI_VERSION := 2.12.2
+# golangci-lint is compiled here, because it refuses code for a newer Go than the one that built it.
+GOLANGCI_VERSION := 2.16.0
 GOLANGCI_DIR     := $(CURDIR)/bin/golangci-lint-$(GOLANGCI_VERSION)
 # Its cache names files by their absolute paths, so checkouts cannot share one.
 GOLANGCI          = GOGC=200 GOLANGCI_LINT_CACHE=$(GOLANGCI_DIR)/cache $(GOLANGCI_DIR)/bin/golangci-lint run ./...
@@ -29,11 +29,7 @@ linters: $(GOLANGCI_DIR)/bin/golangci-lint
 	$(BUILD_TOOL) ./crossvet
 
 $(GOLANGCI_DIR)/bin/golangci-lint:
-ifdef CI
-	micromamba create -q -y -p $(GOLANGCI_DIR) -c conda-forge golangci-lint=$(GOLANGCI_VERSION)
-else
 	GOBIN=$(@D) $(GO) install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$(GOLANGCI_VERSION)
-endif
 
 gofumpt:
 	@$(BUILD_TOOL) mvdan.cc/gofumpt

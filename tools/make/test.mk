@@ -42,9 +42,8 @@ RACE_PKGS = $(call in_order,$(shell $(GO) list -tags $(TAGS) $(PKGS) | grep -Ev 
 # With -short, tests skip long parts that have no goroutines. By default, the race detector
 # waits a second at the end of each package.
 #
-# -cpu 1: in Go 1.26, all timers of a synctest bubble share one context of the race detector. It
-# crashes when two threads fire timers at once (https://go.dev/issue/78156). The detector looks
-# for missing synchronization, so it also finds races on one thread.
+# -cpu 1 saves processor time, as above. The detector looks for missing synchronization, so it also
+# finds races on one thread.
 RACE = RAPID_SEED=$(PROP_SEED) HOLDFAST_LONG=1 CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(QUICK) \
 	$(GO) test -tags $(TAGS) -race -short -cpu 1 -p=2 -timeout $(TIMEOUT)
 

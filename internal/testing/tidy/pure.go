@@ -9,7 +9,7 @@ import (
 // isWorldImport reports whether a package gives access to more than a function's input.
 func isWorldImport(importPath string) bool {
 	for _, banned := range []string{
-		"crypto/rand", "log", "net", "os", "syscall",
+		"crypto/rand", "log", "net", "os", "syscall", "uuid",
 		"github.com/google/uuid", "github.com/hashicorp/go-hclog", "github.com/hashicorp/go-uuid",
 	} {
 		if importPath == banned || strings.HasPrefix(importPath, banned+"/") {

@@ -23,6 +23,7 @@ type request struct {
 	key       string
 	pseudonym string
 	body      *body // nil without one
+	cancel    context.CancelFunc
 
 	size   int64
 	memory *budget       // from which size is taken; nil once it is given back
@@ -70,7 +71,10 @@ func (p *Proxy) serve(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer p.settle(q)
-	r = r.WithContext(context.WithValue(r.Context(), requestKey{}, q))
+	ctx, cancel := context.WithCancel(context.WithValue(r.Context(), requestKey{}, q))
+	defer cancel()
+	q.cancel = cancel
+	r = r.WithContext(ctx)
 	q.body = p.keepBody(r)
 	if q.body != nil {
 		defer q.body.end()

@@ -32,15 +32,18 @@ var errCut = errors.New("the chain no longer belongs to the owner that answers")
 // follow makes an answer end when its owner no longer owns the chain. Websockets, event streams and those of
 // gRPC would else stay with a process that has nothing more to say, or is frozen. These also end when the proxy stops.
 func (p *Proxy) follow(resp *http.Response) error {
-	p.settle(requestOf(resp.Request))
+	q := requestOf(resp.Request)
+	p.settle(q)
 	if resp.ContentLength == 0 && resp.StatusCode != http.StatusSwitchingProtocols {
 		return nil
 	}
-	s := &stream{from: resp.Body}
+	// Closing the body would not end a Read at once: net/http first tries to drain it.
+	s := &stream{from: resp.Body, abort: q.cancel}
 	kind, _, _ := strings.Cut(resp.Header.Get("Content-Type"), ";")
 	conn, upgraded := resp.Body.(io.ReadWriteCloser)
 	switch {
 	case upgraded:
+		s.abort = func() { conn.Close() } // cancelling would end the caller's side before the close frame
 		resp.Body = &tunnel{stream: s, to: conn, websocket: strings.EqualFold(resp.Header.Get("Upgrade"), "websocket")}
 	case strings.EqualFold(strings.TrimSpace(kind), "text/event-stream"):
 		s.end = io.EOF // clients discard an incomplete event, and connect again
@@ -63,8 +66,9 @@ func (p *Proxy) follow(resp *http.Response) error {
 // stream is the body of an answer that the proxy may break off.
 type stream struct {
 	from   io.ReadCloser
-	end    error // what Read returns then
-	finite bool  // it may go on while it makes progress
+	abort  func() // makes reads of from fail
+	end    error  // what Read returns then
+	finite bool   // it may go on while it makes progress
 
 	stopOwner func()
 	stopProxy func() bool
@@ -89,7 +93,7 @@ func (s *stream) expire(why string) {
 		}
 		if stalled := before%2 == 1 && s.reads.Load() == before; stalled || !s.finite {
 			s.cut.Store(&why)
-			s.from.Close()
+			s.abort()
 			return
 		}
 	}

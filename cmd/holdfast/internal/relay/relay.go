@@ -64,9 +64,6 @@ func restore(out, in *http.Request) {
 	}
 	out.URL.RawQuery = in.URL.RawQuery
 	keepPath(out.URL)
-	if IsGRPC(in) && out.Body != nil {
-		out.Body = in.Body // the transport ends a call by closing it, and would else wait for the caller
-	}
 	if len(in.Trailer) > 0 {
 		out.Trailer = in.Trailer // it gets its values at the end of the body
 		out.ContentLength = -1

@@ -185,15 +185,28 @@ func TestBothWays(t *testing.T) {
 // A caller that reads only after it has sent everything gets the answer of a service that has refused at once.
 func TestEarlyAnswer(t *testing.T) {
 	const size = 16 << 20
-	caller, service := begin(t, fmt.Sprintf("PUT / HTTP/1.1\nHost: h\nContent-Length: %d\n\nx", size))
-	service.head()
-	service.send("HTTP/1.1 413 Too Large\nConnection: close\nContent-Length: 2\n\nno")
-	service.conn.Close()
-	caller.send(strings.Repeat("x", size-1))
-	if head := caller.head(); !strings.HasPrefix(head, "HTTP/1.1 413") {
-		t.Errorf("the caller got %q", head)
+	for _, header := range []string{"", "Expect: 100-continue\n"} {
+		caller, service := begin(t, fmt.Sprintf("PUT / HTTP/1.1\nHost: h\n%sContent-Length: %d\n\nx", header, size))
+		service.head()
+		service.send("HTTP/1.1 413 Too Large\nConnection: close\nContent-Length: 2\n\nno")
+		service.conn.Close()
+		caller.send(strings.Repeat("x", size-1))
+		head := caller.head()
+		if strings.HasPrefix(head, "HTTP/1.1 100") { // the relay may have begun to read before the refusal
+			head = caller.head()
+		}
+		if !strings.HasPrefix(head, "HTTP/1.1 413") {
+			t.Errorf("with %q, the caller got %q", header, head)
+		}
+		caller.want("no")
 	}
-	caller.want("no")
+}
+
+// Only the size of the headers is limited, not their number.
+func TestManyHeaders(t *testing.T) {
+	headers := strings.Repeat("X-Group: g\n", 1000)
+	_, service := begin(t, "GET / HTTP/1.1\nHost: h\n"+headers+"\n")
+	service.wantHead("GET / HTTP/1.1\nHost: h\n" + strings.TrimSpace(headers))
 }
 
 // An answer that breaks off does not look complete.

@@ -8,10 +8,12 @@ import (
 	"net"
 	"net/http"
 	"strconv"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/internal/limits"
+	"github.com/holdfast-cluster/holdfast/internal/sys/linger"
 )
 
 // Times of the connections of callers.
@@ -45,12 +47,13 @@ func NewServer(handler http.Handler, log *slog.Logger) *http.Server {
 	protocols.SetHTTP2(true)
 	protocols.SetUnencryptedHTTP2(true)
 	return &http.Server{
-		Handler:           http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { serve(handler, w, r) }),
-		Protocols:         &protocols,
-		HTTP2:             http2Limits(),
-		ReadHeaderTimeout: headerMax,
-		IdleTimeout:       callerIdleMax,
-		ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelInfo),
+		Handler:             http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { serve(handler, w, r) }),
+		Protocols:           &protocols,
+		HTTP2:               http2Limits(),
+		ReadHeaderTimeout:   headerMax,
+		IdleTimeout:         callerIdleMax,
+		MaxHeaderValueCount: http.DefaultMaxHeaderBytes, // so only their size is limited
+		ErrorLog:            slog.NewLogLogger(log.Handler(), slog.LevelInfo),
 	}
 }
 
@@ -60,25 +63,49 @@ func serve(handler http.Handler, w http.ResponseWriter, r *http.Request) {
 		_ = http.NewResponseController(w).EnableFullDuplex() // it fails only for other writers
 		a.upload = &upload{ReadCloser: r.Body}
 		r = r.WithContext(r.Context()) // the server still needs its own body
-		r.Body = a.upload
+		r.Body = &handlerBody{from: a.upload}
 	}
 	handler.ServeHTTP(a, r)
-	a.linger()
+	a.linger(r)
 }
 
 // upload is the body of a request over HTTP/1.
 type upload struct {
 	io.ReadCloser
+	reading  sync.Mutex // a read of the transport may outlast the handler, and linger must wait for it
 	complete atomic.Bool
 }
 
 // Read implements [io.Reader].
 func (u *upload) Read(p []byte) (int, error) {
+	u.reading.Lock()
+	defer u.reading.Unlock()
 	n, err := u.ReadCloser.Read(p)
 	if errors.Is(err, io.EOF) {
 		u.complete.Store(true)
 	}
 	return n, err
+}
+
+// handlerBody is an upload as the handler gets it. Closing it leaves the upload open: that would wait for
+// the caller, or keep linger from reading the rest.
+type handlerBody struct {
+	from   *upload
+	closed atomic.Bool
+}
+
+// Read implements [io.Reader].
+func (b *handlerBody) Read(p []byte) (int, error) {
+	if b.closed.Load() {
+		return 0, http.ErrBodyReadAfterClose
+	}
+	return b.from.Read(p)
+}
+
+// Close implements [io.Closer].
+func (b *handlerBody) Close() error {
+	b.closed.Store(true)
+	return nil
 }
 
 // answer writes a response as the handler has given it.
@@ -156,16 +183,14 @@ func (c *readAhead) Read(p []byte) (int, error) { return c.from.Read(p) }
 // CloseWrite passes on that the service has nothing more to send.
 func (c *readAhead) CloseWrite() error { return closeWrite(c.Conn) }
 
-// linger discards the rest of a request whose answer is complete. Many callers read only when they have sent
-// everything, and would see a reset in place of the answer (RFC 9112, section 9.6).
-func (a *answer) linger() {
+// linger discards the rest of a request whose answer is complete.
+func (a *answer) linger(r *http.Request) {
 	if !a.early() || a.Header()["Content-Length"] == nil {
 		return
 	}
-	control := http.NewResponseController(a.ResponseWriter)
-	if control.Flush() == nil && control.SetReadDeadline(time.Now().Add(lingerMax)) == nil {
-		_, _ = io.Copy(io.Discard, a.upload) // the connection is closed anyway
-	}
+	r = r.WithContext(r.Context()) // the handler's goroutines may still use r
+	r.Body = a.upload
+	linger.Discard(a.ResponseWriter, r, lingerMax)
 }
 
 // Error answers in place of a service, like [http.Error]. A gRPC call gets a status of gRPC, except for 421,

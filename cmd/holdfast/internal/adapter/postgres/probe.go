@@ -199,7 +199,7 @@ func (p *prober) note(err error) {
 func (p *prober) reset() {
 	if p.result != nil {
 		p.cancel()
-		<-p.result
+		<-p.result //nolint:errcheck // only its end matters
 	}
 	*p = prober{began: time.Now()}
 }

@@ -11,15 +11,15 @@ async function main(): Promise<void> {
   const body: holdfast.ChainPut = { spec: { desired: 1, labels: { team: "a" }, cooldown: "90s" } };
 
   const refused = await holdfast.putChain({ path, body });
-  console.log("putChain without a token:", refused.response.status, refused.error?.code);
+  console.log("putChain without a token:", refused.response?.status, refused.error?.code);
 
   client.setConfig({ auth: process.env.HOLDFAST_TOKEN });
   const created = await holdfast.putChain({ path, body, headers: { "If-None-Match": "*" } });
-  console.log("putChain:", created.response.status, created.data?.id, "content", created.data?.content);
+  console.log("putChain:", created.response?.status, created.data?.id, "content", created.data?.content);
 
   const bytes = Uint8Array.from({ length: 100_000 }, (_, i) => i % 251);
   const put = await holdfast.putContent({ path, body: new Blob([bytes]), query: { timeout: "30s" } });
-  console.log("putContent:", put.response.status, put.data?.size, "bytes on", put.data?.holders.join());
+  console.log("putContent:", put.response?.status, put.data?.size, "bytes on", put.data?.holders.join());
 
   const got = await holdfast.getContent({ path, throwOnError: true });
   const back = new Uint8Array(await got.data.arrayBuffer());
@@ -36,7 +36,7 @@ async function main(): Promise<void> {
   const ifMatch = { "If-Match": chain.response.headers.get("ETag") ?? "" };
   for (const desired of [2, 3]) {
     const changed = await holdfast.putChain({ path, body: { spec: { ...spec, desired } }, headers: ifMatch });
-    console.log("putChain with If-Match:", changed.response.status, changed.data?.spec.desired ?? changed.error?.code);
+    console.log("putChain with If-Match:", changed.response?.status, changed.data?.spec.desired ?? changed.error?.code);
   }
 
   const list = await holdfast.listChains({ query: { limit: 10 }, throwOnError: true });

@@ -71,8 +71,9 @@ func exchangeOf(ctx context.Context) *exchange {
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.handler.ServeHTTP(w, r) }
 
 func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
-	out := &outcomeWriter{ResponseWriter: w, expects: linger.Expects(r)}
-	defer s.discardBody(out, r)                 // last, when the request no longer counts against a limit
+	out := &outcomeWriter{ResponseWriter: w}
+	r, body := linger.Wrap(r)
+	defer s.discardBody(out, r, body)           // last, when the request no longer counts against a limit
 	w.Header().Set("Cache-Control", "no-store") // contents and the files of the page replace it
 	r = probeAsGet(r)
 	pattern := ""
@@ -80,7 +81,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 		_, pattern = s.mux.Handler(r)
 	}
 	rt := s.routes[pattern]
-	out.upload = rt != nil && rt.long && r.ContentLength != 0 && r.ProtoMajor == 1
+	out.upload = rt != nil && rt.long && body != nil
 	done := s.metrics.begin(rt, r.Method)
 	defer func() { done(out.code()) }()
 	defer s.recoverPanic(out, r)
@@ -305,10 +306,9 @@ func checkText(field, text string, limit int) *api.Problem {
 // outcomeWriter records the status of the answer.
 type outcomeWriter struct {
 	http.ResponseWriter
-	status  int
-	upload  bool   // the request has a body that is streamed, over HTTP/1
-	expects bool   // its sender has asked for 100 Continue
-	leave   func() // gives back its place in the gate; nil: it has none
+	status int
+	upload bool   // the request has a body that is streamed, over HTTP/1
+	leave  func() // gives back its place in the gate; nil: it has none
 }
 
 func (w *outcomeWriter) leaveGate() {
@@ -324,7 +324,7 @@ func (w *outcomeWriter) WriteHeader(status int) {
 	if w.status == 0 {
 		w.status = status
 	}
-	if (w.upload || w.expects) && status >= http.StatusBadRequest {
+	if w.upload && status >= http.StatusBadRequest {
 		w.Header().Set("Connection", "close") // else net/http waits for more of the body before it answers
 	}
 	w.ResponseWriter.WriteHeader(status)

@@ -201,10 +201,10 @@ func (s *Server) limitBody(w http.ResponseWriter, r *http.Request) {
 // discardBody sends an error that has been written, and reads on until the sender has seen it and
 // stops. net/http does so itself only for short bodies, and not after "Expect: 100-continue" or
 // "Connection: close".
-func (s *Server) discardBody(w *outcomeWriter, r *http.Request) {
-	closes := w.upload || w.expects || r.Close && r.ContentLength != 0
+func (s *Server) discardBody(w *outcomeWriter, r *http.Request, body *linger.Body) {
+	closes := w.upload || r.Header.Get("Expect") != "" || r.Close
 	if w.status >= http.StatusBadRequest && closes {
-		linger.Discard(w, r, s.limits.BodyTimeout)
+		body.Discard(w, s.limits.BodyTimeout)
 	}
 }
 

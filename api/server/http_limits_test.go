@@ -252,6 +252,25 @@ func TestRefusalBeforeContinue(t *testing.T) {
 	}
 }
 
+// Some clients expect 100 Continue for every body. If theirs has been read, an error keeps the connection.
+func TestErrorAfterContinue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, s := newBackend(t).serve("n1")
+		near := pipes(t, s)()
+		answers := bufio.NewReader(near)
+		for range 2 {
+			fmt.Fprint(near, "PUT /v1/chains/c HTTP/1.1\r\nHost: x\r\nExpect: 100-continue\r\nContent-Length: 2\r\n\r\n")
+			if status, _ := answerOf(t, answers); status != http.StatusContinue {
+				t.Fatalf("got status %d, want 100", status)
+			}
+			fmt.Fprint(near, "[]")
+			if status, _ := answerOf(t, answers); status != http.StatusBadRequest {
+				t.Fatalf("got status %d, want 400", status)
+			}
+		}
+	})
+}
+
 // A sender that expects 100 Continue, as curl does, gets the whole error of a failed upload, and
 // may go on sending meanwhile.
 func TestErrorDuringUpload(t *testing.T) {

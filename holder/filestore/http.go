@@ -96,16 +96,17 @@ func (s *Store) servePut(w http.ResponseWriter, r *http.Request) {
 		writeJSON(w, http.StatusLengthRequired, problem{placement.Invalid, "the request has no Content-Length"})
 		return
 	}
+	r, body := linger.Wrap(r)
+	control := http.NewResponseController(w)
 	stored, err := s.Receive(r.Context(), Upload{
 		Chain: placement.ChainID(r.PathValue("chain")), Epoch: placement.Epoch(epoch), Base: placement.Revision(base),
 		Size: r.ContentLength, SHA256: query.Get("sha256"),
-	}, deadlineReader{r.Body, http.NewResponseController(w), s.cfg.StallAfter})
+	}, deadlineReader{r.Body, control, s.cfg.StallAfter})
 	if err != nil {
-		if linger.Expects(r) {
-			w.Header().Set("Connection", "close")
-		}
 		writeError(w, err)
-		linger.Discard(w, r, s.cfg.StallAfter)
+		if control.SetReadDeadline(time.Now().Add(s.cfg.StallAfter)) == nil { // else a sender could stay for ever
+			body.Discard(w, s.cfg.StallAfter)
+		}
 		return
 	}
 	writeJSON(w, http.StatusOK, stored)

@@ -211,3 +211,24 @@ func TestErrorDuringUpload(t *testing.T) {
 		t.Errorf("the connection was closed while the sender still wrote: %v", err)
 	}
 }
+
+// flushOnly is the writer of a middleware that hides deadlines.
+type flushOnly struct {
+	http.ResponseWriter
+	http.Flusher
+}
+
+// Without deadlines, nothing would limit the wait for the rest of a refused upload, so it is not read.
+func TestErrorWithoutDeadlines(t *testing.T) {
+	s := openStore(t, t.TempDir(), Config{Volume: func() (int64, int64, error) { return 0, 1 << 40, nil }})
+	body := strings.NewReader("content")
+	r := httptest.NewRequest(http.MethodPut, "/pull/v1/chains/x/content?epoch=40&base=0", body)
+	answer := httptest.NewRecorder()
+	s.Handler().ServeHTTP(flushOnly{answer, answer}, r)
+	if !strings.Contains(answer.Body.String(), string(placement.NoSpace)) {
+		t.Errorf("got %s, want %s", answer.Body, placement.NoSpace)
+	}
+	if body.Len() != len("content") {
+		t.Error("the body was read")
+	}
+}

@@ -2,14 +2,11 @@ package relay
 
 import (
 	"bufio"
-	"errors"
 	"io"
 	"log/slog"
 	"net"
 	"net/http"
 	"strconv"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/internal/limits"
@@ -59,60 +56,21 @@ func NewServer(handler http.Handler, log *slog.Logger) *http.Server {
 
 func serve(handler http.Handler, w http.ResponseWriter, r *http.Request) {
 	a := &answer{ResponseWriter: w, informs: r.ProtoAtLeast(1, 1)}
-	if r.ProtoMajor == 1 && r.ContentLength != 0 {
+	r, a.upload = linger.Wrap(r)
+	if a.upload != nil {
 		_ = http.NewResponseController(w).EnableFullDuplex() // it fails only for other writers
-		a.upload = &upload{ReadCloser: r.Body}
-		r = r.WithContext(r.Context()) // the server still needs its own body
-		r.Body = &handlerBody{from: a.upload}
 	}
 	handler.ServeHTTP(a, r)
-	a.linger(r)
-}
-
-// upload is the body of a request over HTTP/1.
-type upload struct {
-	io.ReadCloser
-	reading  sync.Mutex // a read of the transport may outlast the handler, and linger must wait for it
-	complete atomic.Bool
-}
-
-// Read implements [io.Reader].
-func (u *upload) Read(p []byte) (int, error) {
-	u.reading.Lock()
-	defer u.reading.Unlock()
-	n, err := u.ReadCloser.Read(p)
-	if errors.Is(err, io.EOF) {
-		u.complete.Store(true)
+	if w.Header()["Content-Length"] != nil { // else the answer is not complete before the handler returns
+		a.upload.Discard(w, lingerMax)
 	}
-	return n, err
-}
-
-// handlerBody is an upload as the handler gets it. Closing it leaves the upload open: that would wait for
-// the caller, or keep linger from reading the rest.
-type handlerBody struct {
-	from   *upload
-	closed atomic.Bool
-}
-
-// Read implements [io.Reader].
-func (b *handlerBody) Read(p []byte) (int, error) {
-	if b.closed.Load() {
-		return 0, http.ErrBodyReadAfterClose
-	}
-	return b.from.Read(p)
-}
-
-// Close implements [io.Closer].
-func (b *handlerBody) Close() error {
-	b.closed.Store(true)
-	return nil
 }
 
 // answer writes a response as the handler has given it.
 type answer struct {
 	http.ResponseWriter
-	upload  *upload // nil without a body, and with HTTP/2
-	informs bool    // the caller knows the statuses 1xx
+	upload  *linger.Body // nil without a body, and with HTTP/2
+	informs bool         // the caller knows the statuses 1xx
 
 	status int // 0 until the final headers are written
 }
@@ -137,15 +95,12 @@ func (a *answer) WriteHeader(status int) {
 	if header["Content-Type"] == nil {
 		header["Content-Type"] = nil // or the server would guess one
 	}
-	if a.early() {
+	if a.upload.Pending() {
 		header.Set("Connection", "close") // nobody may be left to read up to the next request
 	}
 	a.status = status
 	a.ResponseWriter.WriteHeader(status)
 }
-
-// early reports whether the caller is still sending its request.
-func (a *answer) early() bool { return a.upload != nil && !a.upload.complete.Load() }
 
 // FlushError is for [http.ResponseController].
 func (a *answer) FlushError() error {
@@ -182,16 +137,6 @@ func (c *readAhead) Read(p []byte) (int, error) { return c.from.Read(p) }
 
 // CloseWrite passes on that the service has nothing more to send.
 func (c *readAhead) CloseWrite() error { return closeWrite(c.Conn) }
-
-// linger discards the rest of a request whose answer is complete.
-func (a *answer) linger(r *http.Request) {
-	if !a.early() || a.Header()["Content-Length"] == nil {
-		return
-	}
-	r = r.WithContext(r.Context()) // the handler's goroutines may still use r
-	r.Body = a.upload
-	linger.Discard(a.ResponseWriter, r, lingerMax)
-}
 
 // Error answers in place of a service, like [http.Error]. A gRPC call gets a status of gRPC, except for 421,
 // which is meant for the proxy.

@@ -26,9 +26,12 @@ func rising() []string {
 func load(ctx context.Context, dir string, flags []string) ([]*packages.Package, error) {
 	all, err := packages.Load(&packages.Config{
 		Context: ctx, Dir: dir, Env: buildEnv(), BuildFlags: flags,
-		Mode: packages.NeedName | packages.NeedImports | packages.NeedTypes | packages.NeedSyntax | packages.NeedTypesInfo,
+		// Without NeedDeps, the go command would compile the whole tree, also what its program does not use.
+		Mode: packages.NeedName | packages.NeedImports | packages.NeedDeps |
+			packages.NeedTypes | packages.NeedSyntax | packages.NeedTypesInfo,
 	}, "./...")
 	for _, p := range all {
+		p.Imports = nil // this frees the syntax trees of the dependencies
 		for _, e := range p.Errors {
 			err = errors.Join(err, e)
 		}

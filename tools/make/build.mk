@@ -21,8 +21,8 @@ libraries: ## build the worker libraries in bin/libraries: a wheel and an npm pa
 
 # The examples with many dependencies of their own. This only fills the build cache.
 examples:
-	$(GO) build -C examples/embed -tags $(TAGS) -o /dev/null .
-	$(GO) build -C examples/tenants -tags $(TAGS) -o /dev/null .
+	$(QUICK) $(GO) build -C examples/embed -tags $(TAGS) -o /dev/null .
+	$(QUICK) $(GO) build -C examples/tenants -tags $(TAGS) -o /dev/null .
 
 # The last commits of the feature levels 1, 2 and so on. make e2e builds only the releases.
 # The data of the others is in e2e/testdata/olddata.
@@ -39,12 +39,13 @@ RELEASED := 0a9424fa53d7ceb4f94b795db5253e004010da11 b1c0e2f8992d4d3757c22ab36cb
 	ceac227dfd9bdb94a0da58ac3cb7ba77920726ed 9c3f6a17801dc73a4f595373620abe8cb25380ee \
 	546ef8ecd38e37847aa0616b8d332da72cc6f4ae
 
-# Old programs compile a third faster without inlining. The last release keeps it, because benchmarks compare with it.
+# Programs of other levels compile a third faster without inlining. The last release keeps it, because
+# benchmarks compare with it.
 OLD_GCFLAGS := -gcflags=$(MODULE)/...=$(NO_INLINE)
 flags_of     = $(if $(filter $(lastword $(RELEASED)),$(1)),,'$(OLD_GCFLAGS)')
 
 builds: $(RELEASED:%=$(BINARY)-%) ## build the programs of the releases, and of the next feature level
-	$(QUICK) $(GO) build -tags $(TAGS),nextlevel -o $(BINARY)-next ./cmd/holdfast
+	$(QUICK) $(GO) build -tags $(TAGS),nextlevel '$(OLD_GCFLAGS)' -o $(BINARY)-next ./cmd/holdfast
 
 $(OLD_BINS): $(BINARY)-%:
 	@git cat-file -e '$*^{commit}' || { echo "the upgrade tests need commit $*; in a shallow clone, run git fetch --unshallow"; exit 1; }

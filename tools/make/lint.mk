@@ -4,7 +4,7 @@ check: test fmt-check ui-check lint compat modules race-short sweep-short sim-sh
 
 # The tools have their own module, so that their dependencies are not ours. They are built into
 # bin, because `go tool` ignores the flags above, and would compile the standard library again.
-BUILD_TOOL = $(GO) build -C tools -buildvcs=false '-gcflags=github.com/...=$(NO_INLINE)' -o $(CURDIR)/bin/
+BUILD_TOOL = $(QUICK) $(GO) build -C tools -buildvcs=false '-gcflags=github.com/...=$(NO_INLINE)' -o $(CURDIR)/bin/
 # golangci-lint is compiled here, because it refuses code for a newer Go than the one that built it.
 GOLANGCI_VERSION := 2.16.0
 GOLANGCI_DIR     := $(CURDIR)/bin/golangci-lint-$(GOLANGCI_VERSION)
@@ -29,7 +29,8 @@ linters: $(GOLANGCI_DIR)/bin/golangci-lint
 	$(BUILD_TOOL) ./crossvet
 
 $(GOLANGCI_DIR)/bin/golangci-lint:
-	GOBIN=$(@D) $(GO) install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$(GOLANGCI_VERSION)
+	GOBIN=$(@D) $(QUICK) $(GO) install '-gcflags=github.com/...=$(NO_INLINE)' \
+		github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$(GOLANGCI_VERSION)
 
 gofumpt:
 	@$(BUILD_TOOL) mvdan.cc/gofumpt
@@ -49,7 +50,7 @@ tidy: ## check what no linter can: pure packages, links and names in the docs
 
 compat: ## check that all that a release offered is still there
 	HOLDFAST_RELEASED='$(RELEASED)' HOLDFAST_OLD_GCFLAGS='$(OLD_GCFLAGS)' \
-	$(QUICK) $(GO) test -C tools -count=1 -timeout 20m -run '$(RUN)' ./...
+	GOMEMLIMIT=3GiB $(QUICK) $(GO) test -C tools -count=1 -timeout 20m -run '$(RUN)' ./...
 
 ## RUN=regexp chooses the tests.
 

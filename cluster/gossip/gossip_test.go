@@ -52,6 +52,7 @@ type options struct {
 	cluster, clusterID, listen string
 	ip                         string // default: 10.0.0.i
 	host                       string // default: the node's id
+	advertise                  string // default: the listen address
 	seeds                      []string
 	timing                     Timing
 	keys                       *Keys
@@ -74,7 +75,7 @@ func start(t *testing.T, net *simnet.Net, i int, o options) *node {
 		o.cluster = "blue"
 	}
 	mux, err := transport.New(transport.Config{
-		Network: network, Listen: o.listen,
+		Network: network, Listen: o.listen, Advertise: o.advertise,
 		Identity: func() transport.Identity {
 			return transport.Identity{ClusterName: o.cluster, Node: id, Instance: "i-" + id}
 		},

@@ -2,6 +2,7 @@ package gossip
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -23,7 +24,7 @@ type addressClaim struct {
 	member      Member // as it has appeared at the second address
 	firstSeenAt time.Time
 	checkedAt   time.Time
-	confirmed   bool // at the last check, the second address was known, and the member answered only there
+	confirmed   bool // at the last check, the second address was known, and the member had moved there
 }
 
 // isPlausible reports whether memberlist may still be about to declare the first address dead.
@@ -73,7 +74,7 @@ func (g *Gossip) hasAddressClaims() bool {
 	return len(g.addressClaims) > 0
 }
 
-// checkAddressClaims finds out which members answer only at their second address. That address must also be among
+// checkAddressClaims finds out which members have moved to their second address. That address must also be among
 // the known ones. Otherwise it may belong to the copy of a member that all other nodes can still reach.
 func (g *Gossip) checkAddressClaims(ctx context.Context, known []string) {
 	var checks sync.WaitGroup
@@ -90,23 +91,42 @@ func (g *Gossip) checkAddressClaims(ctx context.Context, known []string) {
 		}
 		c.checkedAt = time.Now()
 		g.addressClaims[id] = c
-		checks.Go(func() { g.setConfirmed(second, g.answers(ctx, second) && !g.answers(ctx, first)) })
+		checks.Go(func() { g.setConfirmed(second, g.hasMoved(ctx, first, second, known)) })
 	}
 	g.mu.Unlock()
 	checks.Wait()
 }
 
-// answers reports whether the member's instance accepts a stream at the member's address.
-func (g *Gossip) answers(ctx context.Context, m Member) bool {
+// hasMoved reports whether a member answers at its second address, and has left its first one.
+//
+// Silence alone does not show that it has left. Suppose that n1 cannot reach n5, and a copy of n5 starts at an address
+// that the cluster knows for another member. If n5 had moved, the cluster would no longer have its first address.
+func (g *Gossip) hasMoved(ctx context.Context, first, second Member, known []string) bool {
+	if g.dialMember(ctx, second) != nil {
+		return false
+	}
+	switch err := g.dialMember(ctx, first); {
+	case err == nil:
+		return false
+	case errors.Is(err, transport.ErrWrongInstance), !slices.Contains(known, first.Node):
+		return true
+	}
+	ctx, cancel := context.WithTimeout(ctx, g.cfg.Timing.Stream)
+	defer cancel()
+	addresses, err := g.cfg.Network.Resolve(ctx, first.Node) // a host name may have moved with its member
+	return err == nil && slices.Contains(addresses, second.Gossip) && !slices.Contains(addresses, first.Gossip)
+}
+
+// dialMember checks that the member's instance accepts a stream at the member's address.
+func (g *Gossip) dialMember(ctx context.Context, m Member) error {
 	ctx, cancel := context.WithTimeout(ctx, g.cfg.Timing.Stream)
 	defer cancel()
 	target := transport.Target{Instance: m.Instance, Address: m.Gossip}
 	conn, err := g.cfg.Mux.DialTarget(ctx, transport.KindRPC, target) // memberlist would log an empty gossip stream
-	if err != nil {
-		return false
+	if err == nil {
+		conn.Close()
 	}
-	conn.Close()
-	return true
+	return err
 }
 
 // setConfirmed records the result of a check, unless the claim has ended meanwhile.

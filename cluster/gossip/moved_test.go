@@ -146,26 +146,97 @@ func TestMovedMemberFails(t *testing.T) {
 	})
 }
 
-// A member that cannot reach a node must not take the node's copy for it, and must warn of the copy.
-func TestCopyOfUnreachableMember(t *testing.T) {
-	bubble(t, func(t *testing.T, net *simnet.Net) {
-		o := options{timing: LANTiming(), known: replicate("10.0.0.5:7400").get}
-		nodes := five(t, net, o)
-		a, original := nodes[0], nodes[4]
-		net.Cut("n1", "n5")
-		o.host, o.ip, o.seeds = "elsewhere", "10.0.0.15", []string{"n1:7400"}
-		twin := start(t, net, 5, o)
-		defer stopAll(append(nodes, twin)...)
+// startNamed starts n1 to n4, and n5 with the host name "five" as its node address.
+func startNamed(t *testing.T, net *simnet.Net, o options) []*node {
+	t.Helper()
+	net.DNS("five", "10.0.0.5")
+	o.seeds = []string{"n1:7400"}
+	var nodes []*node
+	for i := 1; i <= 4; i++ {
+		nodes = append(nodes, start(t, net, i, o))
+	}
+	o.advertise = "five:7400"
+	nodes = append(nodes, start(t, net, 5, o))
+	await(t, 10*time.Second, "n1 n2 n3 n4 n5", nodes...)
+	return nodes
+}
 
-		for began := time.Now(); !strings.Contains(a.log.String(), "used by two nodes"); advance(time.Second) {
-			if got := a.member("n5").Gossip; got != original.addr {
-				t.Fatalf("n1 lists n5 at %s", got)
-			}
-			if time.Since(began) > 10*time.Minute {
-				t.Fatalf("n1 does not warn:\n%s", a.log)
+// A member that keeps its host name must be followed to the address that the name has now.
+func TestMovedMemberKeepsItsName(t *testing.T) {
+	bubble(t, func(t *testing.T, net *simnet.Net) {
+		o := options{timing: LANTiming(), known: replicate("five:7400").get}
+		nodes := startNamed(t, net, o)
+		net.DNS("five", "10.0.0.15")
+		o.advertise = "five:7400"
+		restartAt(t, net, nodes, map[int]string{5: "10.0.0.15"}, o)
+		defer stopAll(nodes...)
+		advance(3 * time.Second)
+		if got := nodes[0].member("n5").Gossip; got != "10.0.0.15:7400" {
+			t.Errorf("n1 lists n5 at %s", got)
+		}
+	})
+}
+
+// The old addresses of two members stay known if they exchange them. Both must be followed all the same.
+func TestExchangedMembersAreFollowedAtOnce(t *testing.T) {
+	bubble(t, func(t *testing.T, net *simnet.Net) {
+		timing := LANTiming()
+		timing.SuspicionMult = 100 // memberlist does not give up the old addresses during the test
+		o := options{timing: timing, known: replicate("10.0.0.4:7400", "10.0.0.5:7400").get}
+		nodes := five(t, net, o)
+		restartAt(t, net, nodes, map[int]string{4: "10.0.0.5", 5: "10.0.0.4"}, o)
+		defer stopAll(nodes...)
+		advance(3 * time.Second)
+		for _, n := range nodes[3:] {
+			if got := nodes[0].member(n.id).Gossip; got != n.addr {
+				t.Errorf("n1 lists %s at %s", n.id, got)
 			}
 		}
 	})
+}
+
+// A member that cannot reach a node must not take the node's copy for it, and must warn of the copy. That holds even if
+// the cluster knows the copy's address.
+func TestCopyOfUnreachableMember(t *testing.T) {
+	for name, c := range map[string]struct {
+		known     []string
+		advertise string // of the copy
+		dns       []string
+	}{
+		"unknown address":          {known: []string{"five:7400"}},
+		"another member's address": {known: []string{"five:7400", "10.0.0.15:7400"}},
+		"same host name":           {known: []string{"five:7400"}, advertise: "five:7400"},
+		"host name of both": {
+			known: []string{"five:7400"}, advertise: "five:7400", dns: []string{"10.0.0.5", "10.0.0.15"},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T, net *simnet.Net) {
+				o := options{timing: LANTiming(), known: replicate(c.known...).get}
+				nodes := startNamed(t, net, o)
+				a := nodes[0]
+				net.Cut("n1", "n5")
+				net.Host("elsewhere", "10.0.0.15")
+				net.HostsFile("elsewhere", "five", "10.0.0.15")
+				o.host, o.ip, o.seeds = "elsewhere", "10.0.0.15", []string{"n1:7400"}
+				o.advertise = c.advertise
+				twin := start(t, net, 5, o)
+				defer stopAll(append(nodes, twin)...)
+				if c.dns != nil {
+					net.DNS("five", c.dns...)
+				}
+
+				for began := time.Now(); !strings.Contains(a.log.String(), "used by two nodes"); advance(time.Second) {
+					if got := a.member("n5").Gossip; got != "10.0.0.5:7400" {
+						t.Fatalf("n1 lists n5 at %s", got)
+					}
+					if time.Since(began) > 10*time.Minute {
+						t.Fatalf("n1 does not warn:\n%s", a.log)
+					}
+				}
+			})
+		})
+	}
 }
 
 // twoAndACopy starts n1, n2, and then a copy of n2 at 10.0.0.12.

@@ -16,7 +16,7 @@ import (
 //	now 1000s
 //	config swap_mode=evict-first moves_max=64 move_horizon=3600s
 //	node a state=suspect eligibility=draining zone=z1 labels=disk=ssd capabilities=memory_bytes=64 weight=0.2 capacity_bytes=100
-//	node b maintenance=1100s rack=r1 resources=cpu=4 resources=memory=64GiB load_capacity=2 adapter
+//	node b maintenance=1100s rack=r1 resources=cpu=4 resources=memory=64GiB load_capacity=2
 //	chain c1 desired=3 weight=2 size_bytes=10 policy=lazy require=zone=z1 last_rebalance=900s : a b> c! d? e-
 //	chain c2 labels=team=red quarantine=1100s backoff=d:1100s return_ban=d:a:900s uses=cpu=1 isolate=zone : a
 //	move c1 7 balance a>d waiting mode=evict-first deadline=1000s
@@ -46,15 +46,10 @@ func (s *Scene) Line(line string) error {
 	case "node":
 		n := s.AddNode(placement.NodeID(words[1]))
 		return setOptions(words[2:], func(key, value string) bool {
-			switch key {
-			case "maintenance":
+			if key == "maintenance" {
 				n.Absence = &placement.Absence{Until: parseTime(value)}
-			case "adapter":
-				n.Capabilities = append(n.Capabilities, placement.Capability{Key: placement.CapabilityAdapter, Text: "yes"})
-			default:
-				return false
 			}
-			return true
+			return key == "maintenance"
 		}, n)
 	case "chain":
 		return s.parseChain(words[1:], holders)

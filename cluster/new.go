@@ -38,7 +38,7 @@ func assemble(cfg Config) (*Node, error) {
 	cfg.Network = names
 	logThrottle := new(throttle)
 	disks := newDiskChecker(cfg)
-	record := &ownerRecord{bootID: cfg.Boot, canOwn: cfg.canOwn(), hasProgram: cfg.OwnProgram, disks: disks, log: log}
+	record := newOwnerRecord(cfg, disks)
 	historyStore := history.New(history.Config{SizeMax: cfg.HistoryBytes, Gate: cfg.Gate, Logger: log.Named("history")})
 
 	// These parts let the node join a cluster, take part in raft, and lead.

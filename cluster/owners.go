@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -11,6 +12,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/cluster/internal/nodesession"
 	"github.com/holdfast-cluster/holdfast/cluster/leader"
 	"github.com/holdfast-cluster/holdfast/cluster/wait"
+	"github.com/holdfast-cluster/holdfast/internal/sys/chans"
 	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/transport"
 )
@@ -39,7 +41,7 @@ func newOwnerSession(
 
 // ownerRecord records in the data directory which process of this node may own chains. After a restart,
 // the record can prove that the previous process has ended. Its chains then get new owners without waiting
-// for its lease to expire.
+// for its lease to expire. The record also says whether that process may have failed to save when it stopped.
 type ownerRecord struct {
 	bootID     string // see [Config.Boot]
 	canOwn     bool
@@ -48,6 +50,16 @@ type ownerRecord struct {
 	log        hclog.Logger
 
 	endedProcess placement.Incarnation // set before the parts that read it start
+
+	stopBegan  chan struct{} // size 1
+	failedStop atomic.Bool   // see [datadir.Owner]
+}
+
+func newOwnerRecord(cfg Config, disks *diskChecker) *ownerRecord {
+	return &ownerRecord{
+		bootID: cfg.Boot, canOwn: cfg.canOwn(), hasProgram: cfg.OwnProgram, disks: disks, log: cfg.Logger,
+		stopBegan: make(chan struct{}, 1),
+	}
 }
 
 // endedPredecessor returns the earlier process that is known to have ended, or 0.
@@ -88,14 +100,47 @@ func (o *ownerRecord) findEndedOwner(ctx context.Context, dir *datadir.Dir) plac
 // storeOwner records that this process may own chains. If it cannot, the next process must
 // wait until the lease of this one has expired.
 func (o *ownerRecord) storeOwner(process placement.Incarnation) {
-	if !o.canOwn || o.bootID == "" {
+	if !o.canOwn {
 		return
 	}
-	owner := datadir.Owner{Boot: o.bootID, Incarnation: process, Program: o.hasProgram}
-	if err := o.disks.dir.Load().SetOwner(owner); err != nil {
+	if err := o.write(process); err != nil {
 		o.log.Warn("cannot record this process: after a crash, its chains are free only when the lease has expired",
 			"error", err)
 	}
+}
+
+func (o *ownerRecord) write(process placement.Incarnation) error {
+	owner := datadir.Owner{Boot: o.bootID, Incarnation: process, Program: o.hasProgram, FailedStop: o.failedStop.Load()}
+	return o.disks.dir.Load().SetOwner(owner)
+}
+
+// stopCheckEvery is how often a stopping node checks whether its service has saved. A service that is done before the
+// first check causes no write.
+const stopCheckEvery = 100 * time.Millisecond
+
+// recordStop keeps [datadir.Owner].FailedStop up to date while a node with a runner stops, without delaying the stop.
+//
+// Suppose that n1, n2 and n3 stop together, and the service on n1 cannot save. No leader is left to commit that
+// failure. The next leader only sees the lease expire, as after a crash, and would let a move replace the copy on n1.
+// So the next process of n1 must report the failure (docs/internals/rules.md#s38). The flag is also set while the
+// service is still saving, because this process may be killed meanwhile.
+func (n *Node) recordStop(ctx context.Context) error {
+	o := n.ownerRecord
+	select {
+	case <-ctx.Done():
+	case <-o.stopBegan:
+	}
+	for wait.Sleep(ctx, stopCheckEvery) {
+		failed := n.View().Node(n.id).HasRunner() && !n.ownerSession.HasSaved()
+		if o.failedStop.Swap(failed) == failed {
+			continue
+		}
+		err := o.disks.dir.Load().Volume().Do(ctx, func() error { return o.write(n.member.Incarnation()) })
+		if err != nil && ctx.Err() == nil {
+			o.log.Warn("cannot record whether the service has saved its chains", "error", err)
+		}
+	}
+	return nil
 }
 
 // Owned returns the token with which this node owns a chain now.
@@ -140,5 +185,6 @@ func (n *Node) YieldOwned(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, yieldTimeout)
 	defer cancel()
+	chans.Signal(n.ownerRecord.stopBegan)
 	n.ownerSession.Keeper.Stop(ctx)
 }

@@ -85,6 +85,7 @@ func (n *Node) runParts(dir *datadir.Dir, parts *partGroup) {
 	}
 	if n.ownerSession != nil {
 		parts.run("owned chains", n.ownerSession.Run)
+		parts.run("record of the stop", n.recordStop) // ends first: calls that are cut short would look saved
 	}
 	parts.run("loads of chains", n.loads.Run)
 	if n.cfg.Adapter != nil {

@@ -256,6 +256,9 @@ func (t *tx) raiseLevel(b *RaiseLevel) Result {
 	if t.level < feature.ForeignNodes && b.Level >= feature.ForeignNodes {
 		t.correctForeignNodes()
 	}
+	if t.level < feature.GiveWay && b.Level >= feature.GiveWay {
+		t.protectSupersededOwners()
+	}
 	t.config = raisedConfig(t.config, t.level, b.Level)
 	t.level = b.Level
 	t.raiseLeaseMax()

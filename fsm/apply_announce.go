@@ -41,6 +41,9 @@ func (a *Announce) SetResources(list placement.Resources) { a.Resources = resour
 // node announces itself again when the level has risen.
 func (a *Announce) AtLevel(level int) *Announce {
 	known := *a
+	if level < feature.GiveWay {
+		known.FailedStop = false
+	}
 	if level < placement.QuotaLevel && a.NeedsQuotaLevel() {
 		known.SetLabels(slices.DeleteFunc(labelsFromRecords(a.Labels), isPrefixedLabel))
 		list := slices.DeleteFunc(capabilitiesFromRecords(a.Numbers, a.Texts), isPrefixedCapability)

@@ -39,8 +39,12 @@ func (t *tx) registerProcess(b *Announce) Result {
 	if old != nil {
 		n = *old
 	}
-	b.AtLevel(t.level).copyTo(&n)
+	known := b.AtLevel(t.level)
+	known.copyTo(&n)
 	if old == nil || old.Process != b.Process || old.Instance != b.Instance {
+		if known.FailedStop {
+			t.noteFailedStop(n.ID)
+		}
 		t.beginIncarnation(&n, b.Process)
 	}
 	if old == nil || !sameNode(old, &n) {

@@ -31,7 +31,7 @@ const (
 func (t *tx) endingWithoutRelease(o *placement.Owner) Ending {
 	failed := true
 	switch o.Yielding {
-	case "", placement.YieldImpaired: // a crash also makes a node look impaired
+	case "":
 		failed = false
 	case placement.YieldCopyGone: // a crash also loses the copy
 		c := t.chain(o.Chain)
@@ -83,6 +83,45 @@ func (t *tx) noteOwnershipEnd(o *placement.Owner, ending Ending) {
 		t.putChain(c)
 	case *h != *old.Holder(o.Node):
 		t.setChain(c) // the owner's change has already given the chain a new revision
+	}
+}
+
+// noteFailedStop handles [Announce].FailedStop. The node does not say which chains its service may have failed to
+// save. So all its unsaved copies count as those of a failed hand-over, and so do those that it still owns.
+func (t *tx) noteFailedStop(node placement.NodeID) {
+	for _, process := range t.owners.processesOf(node) {
+		t.noteFailedProcess(node, process)
+	}
+	t.editChainsOn(node, t.putChain, func(_ *placement.Chain, h *placement.Holder) bool {
+		changed := h.Interrupted
+		h.Interrupted = false
+		return changed
+	})
+	for _, x := range t.unlisted.onNode(node, "") {
+		// If the node is a holder again, a new copy is replacing the kept one already.
+		if c := t.chain(x.Chain); x.Interrupted && c != nil && c.Holder(node) == nil {
+			x.Interrupted = false
+			t.unlisted.set(x)
+		}
+	}
+}
+
+// noteFailedProcess counts the ownerships of a superseded process as failed hand-overs, before its lease expires.
+func (t *tx) noteFailedProcess(node placement.NodeID, process placement.Incarnation) {
+	for _, o := range t.owners.ownedBy(node, process) {
+		t.noteOwnershipEnd(o, EndingAborted)
+	}
+}
+
+// protectSupersededOwners migrates the state to feature level 15. A process that has stopped at a lower level could
+// not say whether it had saved, so its copies keep the protection of that level.
+func (t *tx) protectSupersededOwners() {
+	for _, n := range t.nodes.Values() {
+		for _, process := range t.owners.processesOf(n.ID) {
+			if process != n.Incarnation {
+				t.noteFailedProcess(n.ID, process)
+			}
+		}
 	}
 }
 

@@ -246,6 +246,7 @@ func TestS38InterruptedCopy(t *testing.T) {
 	}{
 		"crash":                 {crash, true},
 		"crash in a hand-over":  {crashAfter(placement.YieldOperator), false},
+		"crash when impaired":   {crashAfter(placement.YieldImpaired), false},
 		"stop without a leader": {stopWithoutLeader, true},
 		"killed in a stop":      {crashAfter(placement.YieldLeaving), false},
 		"back at the election":  {backBeforeOutageIsRecorded, true},
@@ -280,6 +281,84 @@ func TestS38InterruptedCopy(t *testing.T) {
 			if got := r.m.View().EligibleTarget(r.is("x"), "a").OK(); got != (c.open && level == feature.GiveWay) {
 				t.Errorf("%s, level %d: a may get a copy: %t", name, level, got)
 			}
+		}
+	}
+}
+
+// announcesStop announces a process of a, which says whether the last one may have failed to save.
+func (r *rig) announcesStop(run string, failed bool) {
+	r.Helper()
+	a := r.announce("a", "disk-a", run)
+	a.SetCapabilities(r.m.View().Node("a").Capabilities)
+	a.FailedStop = failed
+	r.do(a)
+}
+
+// The report of a failed stop protects a copy, whether that is still owned, still in its chain, or kept.
+func TestS38FailedStop(t *testing.T) {
+	for name, c := range map[string]struct {
+		run               string
+		failed, protected bool
+	}{
+		"failed stop":              {"run-2", true, true},
+		"plain restart":            {"run-2", false, false},
+		"repeat of the same start": {"run-1", true, false},
+	} {
+		for reportAt := range 3 {
+			r := leaving(t, "a", "b")
+			process := r.m.View().Owner("x").Incarnation
+			old := placement.ReportItem{Chain: "x", Epoch: r.holder("x", "a").Epoch, Phase: placement.ReportReady}
+			for i, step := range []func(){
+				func() { r.do(&ExpireLease{process}) },
+				func() { r.ready("x", "b") },
+				func() { r.inventory("a", old) },
+			} {
+				if i == reportAt {
+					r.announcesStop(c.run, c.failed)
+				}
+				step()
+			}
+			r.keeps(true)
+			if protected := !r.m.View().EligibleTarget(r.is("x"), "a").OK(); protected != c.protected {
+				t.Errorf("%s before step %d: the copy is protected: %t", name, reportAt, protected)
+			}
+		}
+	}
+}
+
+// A kept copy that is being replaced must not stay listed because of a failed stop.
+func TestS38FailedStopDuringReplacement(t *testing.T) {
+	r := leaving(t, "a", "b")
+	r.releases(EndingInterrupted)
+	r.ready("x", "b")
+	r.do(NewPutChain("x", placement.Spec{Desired: 2, Owned: true}))
+	r.do(r.assign("x", "a"))
+	r.announcesStop("run-2", true)
+	r.ready("x", "a")
+	if r.m.View().OrphanCount() != 0 {
+		t.Error("the replaced copy is still listed")
+	}
+}
+
+// Level 14 ignores a failed stop. A process that has ended by then keeps that level's protection, even if its lease
+// expires only at level 15. One that crashes later does not.
+func TestS38StopBeforeLevel15(t *testing.T) {
+	for _, restarted := range []bool{true, false} {
+		r := newRigAt(t, feature.Unsaved, "a", "b")
+		r.serves("a", "run-1", 0)
+		r.owned("x", "a")
+		r.grants("a", "x")
+		process := r.m.View().Owner("x").Incarnation
+		if restarted {
+			r.announcesStop("run-2", true)
+		}
+		if r.holder("x", "a").Unsaved {
+			t.Error("level 14 has applied the report")
+		}
+		r.do(&RaiseLevel{feature.GiveWay})
+		r.do(&ExpireLease{process})
+		if h := r.holder("x", "a"); !h.Unsaved || h.Interrupted == restarted {
+			t.Errorf("restarted: %t; the copy is %+v", restarted, h)
 		}
 	}
 }

@@ -36,6 +36,7 @@ func samples() []Body {
 	announce := &Announce{
 		Node: "n1", Instance: "i1", Process: "p1", Role: placement.RoleServer, Zone: "a", CapacityBytes: 6,
 		Version: "v1.0.0", FeatureLevel: 1, Ended: 6, Rack: "r1", LoadCapacity: 2500, NonVoter: true,
+		FailedStop: true,
 	}
 	announce.SetResources(placement.Resources{{Name: "cpu", Amount: 8000}})
 	announce.SetLabels(placement.Labels{{Key: "ssd", Value: "yes"}})
@@ -215,17 +216,22 @@ func TestGoldenLevel1Ops(t *testing.T) {
 	}
 }
 
-// The same for the field that level 15 has added.
+// The same for the fields that level 15 has added.
 func TestGoldenLevel14Ops(t *testing.T) {
 	for _, body := range samples() {
-		if b, ok := body.(*GrantPrimary); ok {
+		switch b := body.(type) {
+		case *GrantPrimary:
 			b.Unwritten = false
-			data, err := EncodeBatch(sampleBatch(b))
-			if err != nil {
-				t.Fatal(err)
-			}
-			golden(t, "level14-"+kindName(b), data)
+		case *Announce:
+			*b = *b.AtLevel(14)
+		default:
+			continue
 		}
+		data, err := EncodeBatch(sampleBatch(body))
+		if err != nil {
+			t.Fatal(err)
+		}
+		golden(t, "level14-"+kindName(body), data)
 	}
 }
 

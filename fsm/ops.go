@@ -71,6 +71,10 @@ type Announce struct {
 	LoadCapacity placement.Amount `cbor:"16,keyasint,omitempty"`
 
 	NonVoter bool `cbor:"17,keyasint,omitempty"` // the node must never vote; level 8
+
+	// FailedStop says that the node's previous process began to stop, and that its service is not known to have
+	// saved its chains (docs/internals/rules.md#s38). Added in feature level 15.
+	FailedStop bool `cbor:"18,keyasint,omitempty" json:",omitempty"`
 }
 
 // Observe records a node's liveness as the leader observed it: alive, suspect, sick or

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,8 +14,10 @@ import (
 	"github.com/holdfast-cluster/holdfast/agent"
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/api/client"
+	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/holder"
 	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
+	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/testcluster"
 )
 
@@ -143,39 +146,167 @@ func TestKeptCopyGivesWayToEviction(t *testing.T) {
 	}
 }
 
-// A node stops, and is asked to yield. The others stop before its service has saved, so no release is committed. That
-// is no failed hand-over, and the copy must not bar its node later.
-func TestStopOfAllNodesIsNoFailedHandOver(t *testing.T) {
+// savingCluster starts three runners that share the chain "a", and returns its owner and the other nodes. When the
+// service is asked to yield, it returns the result of save.
+func savingCluster(t *testing.T, save func(context.Context) error) (c *testcluster.Cluster, owner int, others []int) {
+	t.Helper()
+	var runners [4]inPlace
+	c = testcluster.Start(t, testcluster.Options{Nodes: 3, Config: func(i int, cfg *agent.Config) {
+		cfg.Runner = &runners[i]
+		cfg.Own = func(ctx context.Context, o holder.Ownership) error {
+			obey(ctx, o)
+			return save(ctx)
+		}
+	}})
+	if _, err := c.Client().PutChain(t.Context(), "a", api.Spec{Desired: new(3), Owned: new(true)}); err != nil {
+		t.Fatal(err)
+	}
+	c.Settle()
+	owner = c.WaitOwner("a")
+	return c, owner, []int{owner%3 + 1, (owner+1)%3 + 1}
+}
+
+// saveFor returns a save that takes d, and then ends with err.
+func saveFor(d time.Duration, err error) func(context.Context) error {
+	return func(ctx context.Context) error {
+		sleep.For(ctx, d)
+		return err
+	}
+}
+
+// checkUnsaved checks that the node's copy of "a" is unsaved, and whether it counts as that of a failed hand-over.
+func checkUnsaved(t *testing.T, c *testcluster.Cluster, node int, wantFailed bool) {
+	t.Helper()
+	h := c.View(c.WaitLeader()).Chain("a").Holder(c.ID(node))
+	if failed := !h.Interrupted; !h.Unsaved || failed != wantFailed {
+		t.Errorf("the copy is unsaved: %t, after a failed hand-over: %t; want true, %t", h.Unsaved, failed, wantFailed)
+	}
+}
+
+// S38: an owner stops while the cluster has no leader, so no release is committed. When its node is back, the copy must
+// count as that of a failed hand-over exactly if the service could not save.
+func TestStopWithoutLeader(t *testing.T) {
+	t.Parallel()
+	for _, stop := range []struct {
+		name           string
+		save           func(context.Context) error
+		killed, failed bool
+	}{
+		{name: "saved", save: saveFor(2*time.Second, nil)},
+		{name: "saved, then killed", save: saveFor(200*time.Millisecond, nil), killed: true},
+		{name: "canceled", save: saveFor(time.Second, context.Canceled)},
+		{name: "error", save: saveFor(time.Second, errors.New("cannot save")), failed: true},
+		{name: "too slow", save: saveFor(time.Hour, nil), failed: true},
+		{name: "killed", save: saveFor(2*time.Second, nil), killed: true, failed: true},
+	} {
+		for _, asked := range []bool{true, false} {
+			t.Run(fmt.Sprintf("%s, the leader has asked: %t", stop.name, asked), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					c, owner, others := savingCluster(t, stop.save)
+					var stopping sync.WaitGroup
+					if asked {
+						stopping.Go(func() { c.Stop(owner) })
+						c.WaitFor("the request", time.Second, func() bool { return c.View(others[0]).Owner("a").Yielding != "" })
+					}
+					c.Kill(others[0])
+					c.Kill(others[1])
+					if !asked {
+						stopping.Go(func() { c.Stop(owner) })
+					}
+					if stop.killed {
+						c.Advance(1500 * time.Millisecond)
+						c.Node(owner).Kill()
+					}
+					stopping.Wait()
+
+					c.Restart(others[0])
+					c.Restart(others[1])
+					c.WaitOwner("a", owner)
+					c.Restart(owner)
+					c.Settle()
+					checkUnsaved(t, c, owner, stop.failed)
+				})
+			})
+		}
+	}
+}
+
+// S38: a node reports a failed stop once. After it has saved, a plain crash must count as a crash again.
+func TestFailedStopIsReportedOnce(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		var runners [4]inPlace
-		c := testcluster.Start(t, testcluster.Options{Nodes: 3, Config: func(i int, cfg *agent.Config) {
-			cfg.Runner = &runners[i]
-			cfg.Own = func(ctx context.Context, o holder.Ownership) error {
-				obey(ctx, o)
-				sleep.For(ctx, 2*time.Second)
-				return nil
+		var canSave atomic.Bool
+		c, owner, others := savingCluster(t, func(context.Context) error {
+			if !canSave.Load() {
+				return errors.New("cannot save")
 			}
-		}})
-		if _, err := c.Client().PutChain(t.Context(), "a", api.Spec{Desired: new(3), Owned: new(true)}); err != nil {
-			t.Fatal(err)
-		}
-		c.Settle()
-		owner := c.WaitOwner("a")
-		others := []int{owner%3 + 1, (owner+1)%3 + 1}
-
-		var stopping sync.WaitGroup
-		stopping.Go(func() { c.Stop(owner) })
-		c.WaitFor("the request to yield", time.Second, func() bool { return c.View(others[0]).Owner("a").Yielding != "" })
+			return nil
+		})
 		c.Kill(others[0])
 		c.Kill(others[1])
-		stopping.Wait()
-		c.Restart(others[0])
-		c.Restart(others[1])
-
-		next := c.WaitOwner("a", owner)
-		if h := c.View(next).Chain("a").Holder(c.ID(owner)); !h.Unsaved || !h.Interrupted {
-			t.Errorf("the copy is unsaved: %t, interrupted: %t; want both", h.Unsaved, h.Interrupted)
+		c.Advance(2 * time.Second) // if the owner leads, it steps down
+		c.Stop(owner)
+		canSave.Store(true)
+		for _, i := range c.Nodes() {
+			c.Restart(i)
 		}
+		c.Settle()
+		checkUnsaved(t, c, owner, true)
+
+		for _, next := range []int{owner, others[0], owner} {
+			if c.WaitOwner("a") != next {
+				handOver(t, c, next, placement.YieldOperator)
+				c.WaitFor("the hand-over", time.Minute, func() bool { return c.Owner("a") == next })
+			}
+		}
+		c.Kill(owner)
+		c.Restart(owner)
+		c.Settle()
+		checkUnsaved(t, c, owner, false)
 	})
+}
+
+// S38: an impaired owner is asked to yield, is cut off, and cannot save. Its release never arrives.
+func TestLostReleaseOfImpairedOwner(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c, owner, others := savingCluster(t, saveFor(time.Second, errors.New("cannot save")))
+		handOver(t, c, others[0], placement.YieldImpaired)
+		c.WaitFor("the request", time.Second, func() bool { return c.View(owner).Owner("a").Yielding != "" })
+		c.Partition([]int{owner}, others)
+		c.WaitOwner("a", owner)
+		checkUnsaved(t, c, owner, true)
+	})
+}
+
+// S38: the leader must not take an owner that has just gone for an impaired one, whose hand-over then fails.
+func TestCrashIsNoFailedHandOver(t *testing.T) {
+	t.Parallel()
+	for _, fault := range []string{"kill", "pause", "partition"} {
+		t.Run(fault, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c, owner, others := savingCluster(t, saveFor(0, nil))
+				switch fault {
+				case "kill":
+					c.Kill(owner)
+				case "pause":
+					c.Pause(owner)
+				case "partition":
+					c.Partition([]int{owner}, others)
+				}
+				c.WaitOwner("a", owner)
+				checkUnsaved(t, c, owner, false)
+			})
+		})
+	}
+}
+
+// handOver asks the owner of "a" to yield to the given node.
+func handOver(t *testing.T, c *testcluster.Cluster, to int, cause placement.YieldCause) {
+	t.Helper()
+	op := fsm.Op{Actor: "test", Reason: "test", Body: &fsm.HandOver{Chain: "a", To: c.ID(to), Cause: cause}}
+	results, err := c.Node(c.WaitLeader()).Node().Propose(t.Context(), op)
+	if err != nil || !results[0].OK() {
+		t.Fatalf("hand over: %+v, %v", results, err)
+	}
 }

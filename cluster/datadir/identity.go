@@ -203,6 +203,9 @@ type Owner struct {
 	// Program means that a separate service program served the chains. That program may outlive the recorded
 	// process; see [Dir.ProgramEnded].
 	Program bool `json:"program,omitempty"`
+	// FailedStop means that the process has begun to stop, and that its service is not known to have saved its
+	// chains. The next process tells the cluster (docs/internals/rules.md#s38).
+	FailedStop bool `json:"failed_stop,omitempty"`
 }
 
 // Owner returns the last process that was stored, or the zero value.

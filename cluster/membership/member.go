@@ -79,6 +79,7 @@ type Member struct {
 	resized         chan struct{}            // size 1
 	hasLobby        atomic.Bool              // gossip has a separate memberlist for new nodes
 	hasLeft         atomic.Bool              // Leave has succeeded
+	failedStop      atomic.Bool              // the previous process has left [datadir.Owner].FailedStop set
 	listedInLineage atomic.Value             // a string; see listedLineage
 	successors      successorCache
 	joinProgress    joinProgress
@@ -130,6 +131,8 @@ func (m *Member) Bind(dir *datadir.Dir) error {
 	if dir.Fresh() && !pledged && m.bootstrapExpect(dir) == 0 && len(m.cfg.Seeds) == 0 {
 		return fmt.Errorf("data directory %s is new: set bootstrap-expect to create a cluster, or join to enter an existing one", dir.Path())
 	}
+	last, err := dir.Owner()
+	m.failedStop.Store(err == nil && last.FailedStop)
 	m.ids.Store(idsOf(dir))
 	if !dir.Fresh() {
 		close(m.joined)

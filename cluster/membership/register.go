@@ -61,6 +61,7 @@ func (m *Member) joinRequest() rpc.JoinRequest {
 	a.Instance = m.Instance()
 	a.Process = m.processID
 	a.Ended = m.cfg.Ended()
+	a.FailedStop = m.failedStop.Load()
 	a.SetAddresses(m.addresses())
 	req := rpc.JoinRequest{Announce: a, ListedIn: m.listedLineage(), Key: m.keyProof(), ReadsLevel: true}
 	if a.NeedsQuotaLevel() {

@@ -201,6 +201,18 @@ func (k *Keeper) Stuck() (calls int) {
 	return calls
 }
 
+// Busy reports whether a call of Own runs whose chain has not been given back.
+func (k *Keeper) Busy() bool {
+	k.mu.RLock()
+	defer k.mu.RUnlock()
+	for _, p := range k.calls {
+		if !p.released {
+			return true
+		}
+	}
+	return false
+}
+
 func (k *Keeper) now() time.Duration { return k.cfg.Clock.Now() }
 
 // apply does what an answer asks for.

@@ -19,8 +19,15 @@ const releasesPerCallMax = 2048
 
 // Release implements [keeper.Session].
 func (s *Session) Release(r keeper.Release) {
-	s.outbox.add(fsm.Release{Chain: r.Chain, Token: r.Token, Failed: r.Failed, Ending: s.endingOf(r)})
+	ending := s.endingOf(r)
+	if ending == fsm.EndingAborted && s.stopping.Load() {
+		s.failedInStop.Store(true)
+	}
+	s.outbox.add(fsm.Release{Chain: r.Chain, Token: r.Token, Failed: r.Failed, Ending: ending})
 }
+
+// HasSaved reports whether the service of a stopping node has given back all chains, and has failed no hand-over.
+func (s *Session) HasSaved() bool { return !s.Keeper.Busy() && !s.failedInStop.Load() }
 
 func (s *Session) endingOf(r keeper.Release) fsm.Ending {
 	switch {

@@ -51,6 +51,8 @@ type Session struct {
 	lastView   atomic.Pointer[fsm.View] // the view from which Next made its last answer
 	outbox     outbox
 
+	failedInStop atomic.Bool // a hand-over has failed since Stop was called
+
 	renewals    chan renewal
 	renewalDone chan struct{} // size 1: the last renewal has taken effect, or was dropped
 	renewSignal chan struct{} // size 1: renew at once, because the leader is new or the service has started or ended

@@ -141,6 +141,7 @@ func (n *node) announcement() *fsm.Announce {
 		Node: n.id, Instance: n.instanceName(), Process: n.name(),
 		Role: placement.RoleServer, FeatureLevel: fsm.Level, CapacityBytes: n.hardware.capacity, Zone: n.zone,
 		Rack: n.hardware.rack, LoadCapacity: n.hardware.loadCapacity, Ended: n.ended,
+		FailedStop: n.process%3 == 2,
 	}
 	a.SetResources(n.hardware.resources)
 	a.SetLabels(n.hardware.labels)

@@ -258,3 +258,33 @@ func TestS38GivenUpDataOnRemovedNode(t *testing.T) {
 	r.chain("x", spec(1), "b")
 	r.wants("x", "b:ready")
 }
+
+// The last copy is given up while a runner still has the order to drop another. That one is no source, so it must not
+// keep the chain from beginning again.
+func TestS30GivenUpBesideDroppingCopy(t *testing.T) {
+	for _, test := range []struct {
+		level           int
+		pulling, begins bool
+	}{
+		{Level, false, true},
+		{Level, true, true},
+		{feature.GivenUp - 1, false, false}, // an old log must replay as before
+	} {
+		r := newRigAt(t, test.level, "a", "b", "c", "d")
+		r.chain("x", spec(1), "a")
+		r.do(r.move(placement.CauseBalance, "x", "a", "b"))
+		r.ready("x", "b")
+		if test.pulling {
+			r.do(NewPutChain("x", spec(2)))
+			r.do(r.assign("x", "d"))
+		}
+		r.giveUp("b")
+		if h := r.holder("x", "a"); h.Phase != placement.Dropping {
+			t.Errorf("%+v: the copy on a is %+v", test, h)
+		}
+		r.dropped("x", "a")
+		if begins := r.try(r.assign("x", "c")).OK(); begins != test.begins {
+			t.Errorf("%+v: the chain begins empty: %t", test, begins)
+		}
+	}
+}

@@ -106,10 +106,23 @@ func (t *tx) recordDataLoss(c *placement.Chain, node placement.NodeID) {
 	if c.Spec.Acks != nil { // a database's member set determines what is lost (docs/internals/rules.md#r7)
 		return
 	}
-	if !t.beginVersionSearch(c, node) &&
-		!slices.ContainsFunc(c.Holders, func(h placement.Holder) bool { return h.Phase != placement.Pulling }) {
-		t.forgetContent(c)
+	if t.beginVersionSearch(c, node) {
+		return
 	}
+	// A copy that is being dropped is no source, so the chain must not wait for it. Its drop still stands. The
+	// owner's copy is an exception, because it may yet be kept as unsaved.
+	var dropping []placement.Holder
+	for _, h := range c.Holders {
+		switch {
+		case h.Phase == placement.Pulling:
+		case h.Phase == placement.Dropping && t.level >= feature.GivenUp && !t.isOwner(c, h.Node):
+			dropping = append(dropping, h)
+		default:
+			return
+		}
+	}
+	t.forgetContent(c)
+	c.Holders = dropping
 }
 
 // forgetContent resets a chain to one that never had a copy (docs/internals/rules.md#s1). It cancels the

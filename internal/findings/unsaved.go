@@ -19,7 +19,8 @@ func (r *report) unsaved() {
 	f := r.add(api.SeverityWarning, "copies-unsaved",
 		plural.Grouped(u.Copies, "old copy", "old copies")+" may have writes that no other copy has.",
 		"Chain "+u.Chain+" has left "+u.Node+", whose service had not finished a hand-over. "+
-			"The copy there is erased after delete_grace, or earlier if a move or repair has no other suitable target.",
+			"The copy there is erased after delete_grace, or when no other node can take a copy that the chain needs. "+
+			"Unless the hand-over has failed, any move without another target may also replace it.",
 		"Save what you need from its disk. To list or delete it: holdfast node orphans "+u.Node)
 	f.Chain = api.NullString(u.Chain)
 	f.Nodes = append(f.Nodes, u.Node)

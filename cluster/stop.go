@@ -88,6 +88,12 @@ func (n *Node) handOverLeadership() {
 	}
 	ctx, cancel := context.WithTimeout(n.killedCtx, handOverTimeout)
 	defer cancel()
+	// A transfer writes to the log. If the other voters have stopped already, that write would delay this node's
+	// stop for a whole heartbeat timeout. A read fails at once.
+	if _, err := n.Read(ctx, Linearizable); err != nil {
+		n.log.Info("cannot transfer leadership: no majority of the voters confirms this leader")
+		return
+	}
 	if err := term.TransferLeadership(ctx, nil); err != nil {
 		n.log.Info("cannot transfer leadership", "error", err)
 	}

@@ -66,6 +66,42 @@ func TestStoppingLeaderWaitsForSuccessor(t *testing.T) {
 	})
 }
 
+// A leader that stops last has nobody to hand over to, and must not wait until raft deposes it.
+func TestLastLeaderStopsBeforeItsTimeout(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *world) {
+		leader := w.allVote(3)
+		for _, m := range w.except(leader) {
+			m.stop()
+		}
+		if !leader.node.consensus.IsLeader() {
+			t.Fatal("the leader has stepped down already")
+		}
+		limit := leader.node.consensus.Heartbeat() * 2 / 3
+		began := time.Now()
+		leader.stop()
+		if took := time.Since(began); took > limit {
+			t.Errorf("the stop took %v, want at most %v", took, limit)
+		}
+	})
+}
+
+// A leader that stops must finish a slow transfer as long as a majority answers.
+func TestStoppingLeaderWaitsForDistantVoters(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *world) {
+		leader := w.allVote(3)
+		term := leader.node.Status().Term
+		for _, m := range w.except(leader) {
+			w.net.Delay(leader.name, m.name, leader.node.consensus.Heartbeat()*3/10)
+		}
+		leader.stop()
+		for _, m := range w.except(leader) {
+			if m.node.Status().Term == term {
+				t.Errorf("%s has seen no election", m.name)
+			}
+		}
+	})
+}
+
 // S16: a voter in maintenance keeps its vote, and stops at once.
 func TestVoterInMaintenanceKeepsVote(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {

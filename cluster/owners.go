@@ -114,8 +114,7 @@ func (o *ownerRecord) write(process placement.Incarnation) error {
 	return o.disks.dir.Load().SetOwner(owner)
 }
 
-// stopCheckEvery is how often a stopping node checks whether its service has saved. A service that is done before the
-// first check causes no write.
+// stopCheckEvery is how often a stopping node checks whether its service has saved.
 const stopCheckEvery = 100 * time.Millisecond
 
 // recordStop keeps [datadir.Owner].FailedStop up to date while a node with a runner stops, without delaying the stop.
@@ -130,7 +129,7 @@ func (n *Node) recordStop(ctx context.Context) error {
 	case <-ctx.Done():
 	case <-o.stopBegan:
 	}
-	for wait.Sleep(ctx, stopCheckEvery) {
+	for ; ctx.Err() == nil; wait.Sleep(ctx, stopCheckEvery) {
 		failed := n.View().Node(n.id).HasRunner() && !n.ownerSession.HasSaved()
 		if o.failedStop.Swap(failed) == failed {
 			continue

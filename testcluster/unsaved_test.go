@@ -188,16 +188,18 @@ func checkUnsaved(t *testing.T, c *testcluster.Cluster, node int, wantFailed boo
 func TestStopWithoutLeader(t *testing.T) {
 	t.Parallel()
 	for _, stop := range []struct {
-		name           string
-		save           func(context.Context) error
-		killed, failed bool
+		name      string
+		save      func(context.Context) error
+		killAfter time.Duration
+		failed    bool
 	}{
 		{name: "saved", save: saveFor(2*time.Second, nil)},
-		{name: "saved, then killed", save: saveFor(200*time.Millisecond, nil), killed: true},
+		{name: "saved, then killed", save: saveFor(200*time.Millisecond, nil), killAfter: 1500 * time.Millisecond},
 		{name: "canceled", save: saveFor(time.Second, context.Canceled)},
 		{name: "error", save: saveFor(time.Second, errors.New("cannot save")), failed: true},
 		{name: "too slow", save: saveFor(time.Hour, nil), failed: true},
-		{name: "killed", save: saveFor(2*time.Second, nil), killed: true, failed: true},
+		{name: "killed", save: saveFor(2*time.Second, nil), killAfter: 1500 * time.Millisecond, failed: true},
+		{name: "killed at once", save: saveFor(2*time.Second, nil), killAfter: time.Millisecond, failed: true},
 	} {
 		for _, asked := range []bool{true, false} {
 			t.Run(fmt.Sprintf("%s, the leader has asked: %t", stop.name, asked), func(t *testing.T) {
@@ -213,8 +215,8 @@ func TestStopWithoutLeader(t *testing.T) {
 					if !asked {
 						stopping.Go(func() { c.Stop(owner) })
 					}
-					if stop.killed {
-						c.Advance(1500 * time.Millisecond)
+					if stop.killAfter > 0 {
+						c.Advance(stop.killAfter)
 						c.Node(owner).Kill()
 					}
 					stopping.Wait()
@@ -228,6 +230,58 @@ func TestStopWithoutLeader(t *testing.T) {
 				})
 			})
 		}
+	}
+}
+
+// S38: an owner loses its lease with the quorum, so its service is never asked to save. If the node stops before a
+// leader is back, that is a failed stop. If it goes on, the outage counts as a crash, also after a later stop.
+func TestStopAfterLostLease(t *testing.T) {
+	t.Parallel()
+	for _, leaderless := range []bool{true, false} {
+		t.Run(fmt.Sprint("leaderless: ", leaderless), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c, owner, others := savingCluster(t, saveFor(0, nil))
+				c.Partition([]int{owner}, others)
+				c.WaitOwner("a", owner)
+				if !leaderless {
+					c.Heal()
+					c.Settle()
+				}
+				c.Stop(owner)
+				c.Heal()
+				c.Restart(owner)
+				c.Settle()
+				checkUnsaved(t, c, owner, leaderless)
+			})
+		})
+	}
+}
+
+// S38: an operator stops all nodes in turn, and the owner last. Its lease may end before, or while it stops.
+func TestSlowStopOfAllNodes(t *testing.T) {
+	t.Parallel()
+	for gap := time.Duration(0); gap <= 8*time.Second; gap += 500 * time.Millisecond {
+		t.Run(gap.String(), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var saved atomic.Bool
+				c, owner, others := savingCluster(t, func(ctx context.Context) error {
+					saved.Store(ctx.Err() == nil)
+					return nil
+				})
+				c.Stop(others[0])
+				c.Stop(others[1])
+				c.Advance(gap)
+				c.Stop(owner)
+				failed := !saved.Load()
+
+				c.Restart(others[0])
+				c.Restart(others[1])
+				c.WaitOwner("a", owner)
+				c.Restart(owner)
+				c.Settle()
+				checkUnsaved(t, c, owner, failed)
+			})
+		})
 	}
 }
 

@@ -23,11 +23,17 @@ func (s *Session) Release(r keeper.Release) {
 	if ending == fsm.EndingAborted && s.stopping.Load() {
 		s.failedInStop.Store(true)
 	}
+	if r.Started && r.Lapsed {
+		s.lostLease.Store(true)
+	}
 	s.outbox.add(fsm.Release{Chain: r.Chain, Token: r.Token, Failed: r.Failed, Ending: ending})
 }
 
 // HasSaved reports whether the service of a stopping node has given back all chains, and has failed no hand-over.
-func (s *Session) HasSaved() bool { return !s.Keeper.Busy() && !s.failedInStop.Load() }
+// A service that has lost its chains with the lease was never asked to save them.
+func (s *Session) HasSaved() bool {
+	return !s.Keeper.Busy() && !s.failedInStop.Load() && !s.lostLease.Load()
+}
 
 func (s *Session) endingOf(r keeper.Release) fsm.Ending {
 	switch {

@@ -52,6 +52,7 @@ type Session struct {
 	outbox     outbox
 
 	failedInStop atomic.Bool // a hand-over has failed since Stop was called
+	lostLease    atomic.Bool // the service has lost a chain with the lease, and no leader has renewed that since
 
 	renewals    chan renewal
 	renewalDone chan struct{} // size 1: the last renewal has taken effect, or was dropped
@@ -143,6 +144,7 @@ func (s *Session) answerKeeper(view *fsm.View, self rpc.LeaseRequest) keeper.Ans
 	if r := s.pendingRenewal; r != nil && view.Index >= r.Index {
 		if view.Lineage == r.Lineage {
 			a.Until = r.requestedAt + placement.LeaseValidFor(r.TTL)
+			s.lostLease.Store(false)
 		}
 		s.pendingRenewal = nil
 		s.renewalDone <- struct{}{}

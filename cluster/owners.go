@@ -117,7 +117,8 @@ func (o *ownerRecord) write(process placement.Incarnation) error {
 // stopCheckEvery is how often a stopping node checks whether its service has saved.
 const stopCheckEvery = 100 * time.Millisecond
 
-// recordStop keeps [datadir.Owner].FailedStop up to date while a node with a runner stops, without delaying the stop.
+// recordStop keeps [datadir.Owner].FailedStop up to date while a node with a runner stops. It runs beside the stop,
+// which waits only for a write that has begun.
 //
 // Suppose that n1, n2 and n3 stop together, and the service on n1 cannot save. No leader is left to commit that
 // failure. The next leader only sees the lease expire, as after a crash, and would let a move replace the copy on n1.

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/cluster/datadir"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
@@ -141,4 +142,33 @@ func TestWholeClusterStops(t *testing.T) {
 		w.settle(5)
 		w.write("afterwards")
 	})
+}
+
+// S38: a node that is killed while its service saves leaves a record of that, but only if it has a runner. A service
+// cannot write into the copies of the built-in store.
+func TestOnlyRunnersRecordFailedStop(t *testing.T) {
+	builtInStore := func(_ *owners, c *Config) {
+		emptyCopies := placement.Capability{Key: placement.CapabilityEmptyCopies, Text: "ready"}
+		c.Capabilities = slices.Insert(c.Capabilities, 0, emptyCopies) // they must be sorted
+	}
+	for name, options := range map[string][]func(*owners, *Config){"runner": nil, "store": {builtInStore}} {
+		t.Run(name, func(t *testing.T) {
+			withOwners(t, []float64{1, 1, 1}, 3, func(o *owners) {
+				m := o.owner(false)
+				machine := o.machines[m.name]
+				endSave := machine.block(&machine.stubborn)
+				m.cancel()
+				advance(time.Second)
+				time.AfterFunc(time.Second, endSave)
+				m.kill()
+				o.inDir(m.name, func(dir *datadir.Dir) error {
+					owner, err := dir.Owner()
+					if want := name == "runner"; owner.FailedStop != want {
+						t.Errorf("the stop counts as failed: %t, want %t", owner.FailedStop, want)
+					}
+					return err
+				})
+			}, options...)
+		})
+	}
 }

@@ -288,3 +288,25 @@ func TestS30GivenUpBesideDroppingCopy(t *testing.T) {
 		}
 	}
 }
+
+// The last ready copy is given up while an owner whose copy is being dropped has not released the chain. That copy may
+// have the last writes, so the chain must not begin empty beside it.
+func TestS38GivenUpBesideDroppingOwner(t *testing.T) {
+	r := serving(t, "a", "b", "c")
+	r.owned("x", "a")
+	r.do(r.move(placement.CauseBalance, "x", "a", "b"))
+	r.ready("x", "b")
+	r.grants("b", "x")
+	kept := placement.ReportItem{Chain: "x", Epoch: r.holder("x", "a").Epoch, Phase: placement.ReportKept, Successor: "b"}
+	r.report("a", false, kept)
+	r.wants("x", "a:ready b:dropping")
+
+	r.giveUp("a")
+	r.releases(EndingAborted)
+	if orphans := r.m.View().OrphanCount(); orphans != 1 {
+		t.Errorf("%d copies are kept, want that of the owner", orphans)
+	}
+	if r.try(r.assign("x", "c")).OK() {
+		t.Error("the chain begins empty")
+	}
+}

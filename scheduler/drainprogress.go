@@ -181,7 +181,7 @@ func (x *drainChecker) describeStuckCopy(c *placement.Chain, objection string) S
 
 // advice returns what would let a node take a copy of c.
 func (x *drainChecker) advice(c *placement.Chain) string {
-	var uncordon, start, full, short []string
+	var uncordon, start, full, short, occupied []string
 	x.view.Nodes.Ascend("", func(id placement.NodeID, n *placement.Node) bool {
 		_, suits := mayHold(x.view, x.refuse, c, id)
 		switch {
@@ -192,6 +192,8 @@ func (x *drainChecker) advice(c *placement.Chain) string {
 			uncordon = append(uncordon, string(id))
 		case n.NoSpace:
 			full = append(full, string(id))
+		case n.Open() && x.view.Occupied(c, n):
+			occupied = append(occupied, string(id))
 		case x.view.TargetCode(c, id) == placement.OverCapacity:
 			if name := firstLackingResource(c, n.Resources.Add(x.view.Used(id), -1)); name != "" {
 				short = append(short, name+" on "+string(id))
@@ -212,6 +214,11 @@ func (x *drainChecker) advice(c *placement.Chain) string {
 	}
 	if len(ways) == 1 && c.Spec.Desired > 1 {
 		ways = append(ways, fmt.Sprintf("ask for fewer copies: holdfast chain update CHAIN --desired %d", c.Spec.Desired-1))
+	}
+	if len(occupied) > 0 {
+		id := occupied[0]
+		ways = append(ways, fmt.Sprintf(
+			"give up the old copy on %[1]s: holdfast node orphans %[1]s --purge CHAIN --reason TEXT", id))
 	}
 	return strings.Join(ways, ", or ")
 }

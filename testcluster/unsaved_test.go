@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -144,6 +145,52 @@ func TestKeptCopyGivesWayToEviction(t *testing.T) {
 			}
 		})
 	}
+}
+
+// S38: if a kept copy is all that stands in the way of a drain, the forecast says how to get rid of it, and that the
+// drain may replace it. A node that takes no copies keeps its own, so it gets no such warning.
+func TestDrainNamesKeptCopy(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var runners [3]inPlace
+		c := testcluster.Start(t, testcluster.Options{Nodes: 2, Config: func(i int, cfg *agent.Config) {
+			cfg.Runner = &runners[i]
+			cfg.Own = func(ctx context.Context, o holder.Ownership) error {
+				obey(ctx, o)
+				return errors.New("cannot save")
+			}
+		}})
+		must := func(_ any, err error) {
+			t.Helper()
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		must(c.Client().PutChain(t.Context(), "a", api.Spec{Desired: new(1), Owned: new(true)}))
+		old := c.WaitOwner("a")
+		keeper, other := string(c.ID(old)), string(c.ID(3-old))
+		must(c.Client().Drain(t.Context(), keeper, 0, "test"))
+		c.WaitFor("the kept copy", time.Minute, func() bool { return c.View(old).OrphanCount() == 1 })
+		stuck := func() []api.StuckCopy {
+			forecast, err := c.Client().DrainForecast(t.Context(), other)
+			must(nil, err)
+			return forecast.Stuck
+		}
+
+		warning, advice := "may replace the old copy on "+keeper, "holdfast node orphans "+keeper+" --purge"
+		if got := stuck(); len(got) != 1 || strings.Contains(got[0].Why, warning) || strings.Contains(got[0].Help, advice) {
+			t.Errorf("stuck copies beside a drained node: %+v", got)
+		}
+		must(c.Client().Uncordon(t.Context(), keeper, "test"))
+		if got := stuck(); len(got) != 1 || !strings.Contains(got[0].Why, warning) || !strings.Contains(got[0].Help, advice) {
+			t.Errorf("stuck copies: %+v", got)
+		}
+		must(c.Client().PurgeOrphan(t.Context(), keeper, "a", "test"))
+		c.Settle()
+		if got := stuck(); len(got) != 0 {
+			t.Errorf("stuck copies after the purge: %+v", got)
+		}
+	})
 }
 
 // savingCluster starts three runners that share the chain "a", and returns its owner and the other nodes. When the

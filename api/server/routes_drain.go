@@ -62,10 +62,31 @@ func (s *Server) forecastDrain(ctx context.Context, in *nodeRead) (*api.DrainFor
 		return nil, err //nolint:wrapcheck // a defect
 	}
 	stuck, members := addStuckMembers(renderStuck(&v.View, n.ID, p.Examples), &v.View, n.ID)
+	for i := range stuck {
+		if keeper := unsavedCopyInTheWay(v, placement.ChainID(stuck[i].Chain)); keeper != "" {
+			stuck[i].Why += "; but once the drain has begun, it may replace the old copy on " + string(keeper)
+		}
+	}
 	return &api.DrainForecast{
 		Copies: p.Left, Bytes: v.Usage(n.ID).UsedBytes, More: more,
 		Stuck: stuck, StuckAll: min(p.Stuck+members, p.Left),
 	}, nil
+}
+
+// unsavedCopyInTheWay returns a node that takes new copies, but keeps an unsaved one of the chain, or "". That copy
+// blocks the forecast, but gives way to a real drain without another target (docs/internals/rules.md#s38).
+func unsavedCopyInTheWay(v *fsm.View, chain placement.ChainID) (node placement.NodeID) {
+	v.ReportedChains(chain, func(_ placement.ChainID, copies []fsm.UnlistedCopy) bool {
+		for _, x := range copies {
+			n := v.Node(x.Node)
+			if x.Chain == chain && x.Unadopted() && x.Expires != placement.Never && n != nil && n.Open() {
+				node = x.Node
+				break
+			}
+		}
+		return false
+	})
+	return node
 }
 
 // lostPrimary reports whether a database has had a primary, and has none.

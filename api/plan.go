@@ -92,7 +92,8 @@ type Plan struct {
 	Pools []PlanPool `json:"pools,omitempty" required:"false"`
 
 	// Warnings names the rows of [PlanChange.Scores] that have no effect, and says if the scorer does not work.
-	// It also names the chains whose primary has something that is not replicated.
+	// It also names the chains whose primary has something that is not replicated, and the old copies with
+	// unsaved writes that new ones would replace.
 	Warnings []string `json:"warnings,omitempty" required:"false"`
 }
 

@@ -112,6 +112,7 @@ func drainWithFault(t *testing.T, fault string) {
 }
 
 // S38: after a drain, a low score sends a chain back to the node with its kept copy, unless the hand-over has failed.
+// The status and a plan say so beforehand.
 func TestKeptCopyGivesWayToEviction(t *testing.T) {
 	t.Parallel()
 	for _, ending := range []error{fmt.Errorf("serve: %w", context.Canceled), errors.New("cannot save")} {
@@ -138,39 +139,55 @@ func TestKeptCopyGivesWayToEviction(t *testing.T) {
 			c.WaitFor("the kept copy", time.Minute, func() bool { return c.View(old).OrphanCount() == 1 })
 			must(c.Client().Uncordon(t.Context(), string(c.ID(old)), "test"))
 			rows := []api.ScoreRow{{Chain: "*", Node: string(c.ID(3 - old))}}
+			givesWay := errors.Is(ending, context.Canceled)
+
+			status, err := c.Client().Status(t.Context())
+			must(nil, err)
+			warns := slices.ContainsFunc(status.Findings, func(f api.Finding) bool {
+				return f.Kind == "copies-unsaved" && strings.Contains(f.Cause, "any move")
+			})
+			if warns != givesWay {
+				t.Errorf("after %q, the findings are %+v", ending, status.Findings)
+			}
+			change := api.PlanChange{Scores: map[string][]api.ScoreRow{"heat": rows}}
+			if planReplacesKeptCopy(t, c, change, string(c.ID(old))) != givesWay {
+				t.Errorf("after %q, the plan warns: %t", ending, !givesWay)
+			}
+
 			must(c.Client().PutScores(t.Context(), "heat", rows, time.Hour))
 			c.Advance(time.Minute)
-			if back := c.Owner("a") == old; back != errors.Is(ending, context.Canceled) {
+			if back := c.Owner("a") == old; back != givesWay {
 				t.Errorf("after %q, the chain has returned: %t", ending, back)
 			}
 		})
 	}
 }
 
+// planReplacesKeptCopy reports whether the plan of a change warns that it replaces the copy of "a" that node keeps.
+func planReplacesKeptCopy(t *testing.T, c *testcluster.Cluster, change api.PlanChange, node string) bool {
+	t.Helper()
+	plan, err := c.Client().Plan(t.Context(), api.PlanRequest{PlanChange: change})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return slices.ContainsFunc(plan.Warnings, func(text string) bool {
+		return strings.Contains(text, "chain a replaces the old one on node "+node)
+	})
+}
+
 // S38: if a kept copy is all that stands in the way of a drain, the forecast says how to get rid of it, and that the
-// drain may replace it. A node that takes no copies keeps its own, so it gets no such warning.
+// drain may replace it. A plan warns, too. A node that takes no copies keeps its own, so it gets no warning.
 func TestDrainNamesKeptCopy(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		var runners [3]inPlace
-		c := testcluster.Start(t, testcluster.Options{Nodes: 2, Config: func(i int, cfg *agent.Config) {
-			cfg.Runner = &runners[i]
-			cfg.Own = func(ctx context.Context, o holder.Ownership) error {
-				obey(ctx, o)
-				return errors.New("cannot save")
-			}
-		}})
+		c, old := clusterWithKeptCopy(t, 2)
 		must := func(_ any, err error) {
 			t.Helper()
 			if err != nil {
 				t.Fatal(err)
 			}
 		}
-		must(c.Client().PutChain(t.Context(), "a", api.Spec{Desired: new(1), Owned: new(true)}))
-		old := c.WaitOwner("a")
 		keeper, other := string(c.ID(old)), string(c.ID(3-old))
-		must(c.Client().Drain(t.Context(), keeper, 0, "test"))
-		c.WaitFor("the kept copy", time.Minute, func() bool { return c.View(old).OrphanCount() == 1 })
 		stuck := func() []api.StuckCopy {
 			forecast, err := c.Client().DrainForecast(t.Context(), other)
 			must(nil, err)
@@ -181,9 +198,19 @@ func TestDrainNamesKeptCopy(t *testing.T) {
 		if got := stuck(); len(got) != 1 || strings.Contains(got[0].Why, warning) || strings.Contains(got[0].Help, advice) {
 			t.Errorf("stuck copies beside a drained node: %+v", got)
 		}
+		drain := api.PlanChange{Drain: []string{other}}
+		if planReplacesKeptCopy(t, c, drain, keeper) {
+			t.Error("the plan warns beside a drained node")
+		}
 		must(c.Client().Uncordon(t.Context(), keeper, "test"))
 		if got := stuck(); len(got) != 1 || !strings.Contains(got[0].Why, warning) || !strings.Contains(got[0].Help, advice) {
 			t.Errorf("stuck copies: %+v", got)
+		}
+		if !planReplacesKeptCopy(t, c, drain, keeper) {
+			t.Error("the plan of the drain does not warn")
+		}
+		if planReplacesKeptCopy(t, c, api.PlanChange{}, keeper) {
+			t.Error("a plan without a change warns")
 		}
 		must(c.Client().PurgeOrphan(t.Context(), keeper, "a", "test"))
 		c.Settle()
@@ -191,6 +218,55 @@ func TestDrainNamesKeptCopy(t *testing.T) {
 			t.Errorf("stuck copies after the purge: %+v", got)
 		}
 	})
+}
+
+// S38: a kept copy stays while its chain has no live one, so no forecast of a drain says that it may be replaced.
+func TestDrainOfDeadNodeSparesKeptCopy(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c, old := clusterWithKeptCopy(t, 3)
+		keeper := string(c.ID(old))
+		if _, err := c.Client().Uncordon(t.Context(), keeper, "test"); err != nil {
+			t.Fatal(err)
+		}
+		dead := c.WaitOwner("a")
+		c.Kill(dead)
+		c.WaitFor("the death", time.Minute, func() bool { return c.View(old).Node(c.ID(dead)).State == placement.NodeDead })
+
+		forecast, err := c.Client().DrainForecast(t.Context(), string(c.ID(dead)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := forecast.Stuck; len(got) != 1 || strings.Contains(got[0].Why, "may replace") {
+			t.Errorf("stuck copies: %+v", got)
+		}
+		if planReplacesKeptCopy(t, c, api.PlanChange{Drain: []string{string(c.ID(dead))}}, keeper) {
+			t.Error("the plan warns")
+		}
+	})
+}
+
+// clusterWithKeptCopy drains the owner of the chain "a", whose hand-over fails. It returns that node once it keeps
+// the old copy.
+func clusterWithKeptCopy(t *testing.T, nodes int) (c *testcluster.Cluster, keeper int) {
+	t.Helper()
+	runners := make([]inPlace, nodes+1)
+	c = testcluster.Start(t, testcluster.Options{Nodes: nodes, Config: func(i int, cfg *agent.Config) {
+		cfg.Runner = &runners[i]
+		cfg.Own = func(ctx context.Context, o holder.Ownership) error {
+			obey(ctx, o)
+			return errors.New("cannot save")
+		}
+	}})
+	if _, err := c.Client().PutChain(t.Context(), "a", api.Spec{Desired: new(1), Owned: new(true)}); err != nil {
+		t.Fatal(err)
+	}
+	keeper = c.WaitOwner("a")
+	if _, err := c.Client().Drain(t.Context(), string(c.ID(keeper)), 0, "test"); err != nil {
+		t.Fatal(err)
+	}
+	c.WaitFor("the kept copy", time.Minute, func() bool { return c.View(keeper).OrphanCount() == 1 })
+	return c, keeper
 }
 
 // savingCluster starts three runners that share the chain "a", and returns its owner and the other nodes. When the

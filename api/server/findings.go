@@ -55,7 +55,7 @@ func (s *Server) findingsInput(v *fsm.View, status *api.ClusterStatus) *findings
 	})
 	if status.Orphans > 0 && v.RestoreGuard == nil {
 		in.Unused = unusedData(v)
-		in.Unsaved = unsavedCopies(v)
+		in.Unsaved = summarizeUnsaved(v)
 	}
 	s.health.AddExamples(v, in, renderChainAs)
 	in.Suspects = s.health.Suspects(v)
@@ -162,23 +162,6 @@ func unusedData(v *fsm.View) (out findings.Unused) {
 			out.Nodes = slices.Compact(nodes)
 			out.Database = c.Spec.Acks != nil
 			out.Missed = c.Content == nil
-		}
-		return true
-	})
-	return out
-}
-
-// unsavedCopies returns the orphans that expire.
-func unsavedCopies(v *fsm.View) (out findings.Unsaved) {
-	v.ReportedChains("", func(id placement.ChainID, copies []fsm.UnlistedCopy) bool {
-		for _, x := range copies {
-			if x.Expires == placement.Never || !x.Unadopted() {
-				continue
-			}
-			if out.Copies == 0 {
-				out = findings.Unsaved{Chain: string(id), Node: string(x.Node)}
-			}
-			out.Copies++
 		}
 		return true
 	})

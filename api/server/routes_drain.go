@@ -73,22 +73,6 @@ func (s *Server) forecastDrain(ctx context.Context, in *nodeRead) (*api.DrainFor
 	}, nil
 }
 
-// unsavedCopyInTheWay returns a node that takes new copies, but keeps an unsaved one of the chain, or "". That copy
-// blocks the forecast, but gives way to a real drain without another target (docs/internals/rules.md#s38).
-func unsavedCopyInTheWay(v *fsm.View, chain placement.ChainID) (node placement.NodeID) {
-	v.ReportedChains(chain, func(_ placement.ChainID, copies []fsm.UnlistedCopy) bool {
-		for _, x := range copies {
-			n := v.Node(x.Node)
-			if x.Chain == chain && x.Unadopted() && x.Expires != placement.Never && n != nil && n.Open() {
-				node = x.Node
-				break
-			}
-		}
-		return false
-	})
-	return node
-}
-
 // lostPrimary reports whether a database has had a primary, and has none.
 func lostPrimary(v *placement.View, id placement.ChainID) bool {
 	r := v.Replication(id)

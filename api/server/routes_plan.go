@@ -116,7 +116,8 @@ func (s *Server) plan(ctx context.Context, _ *planParams) (*api.Plan, error) {
 	if checkApplicable(&body.PlanChange) == nil {
 		out.ID = api.NullString(planID(fsm.BasisOf(&v.View), &body.PlanChange))
 	}
-	out.Warnings = slices.Concat(warnings, unreplicatedWarnings(&v.View, end, acked, known.Standings))
+	out.Warnings = slices.Concat(warnings, unsavedWarnings(v, end),
+		unreplicatedWarnings(&v.View, end, acked, known.Standings))
 	if warning != "" {
 		out.Warnings = append(out.Warnings, warning)
 	}

@@ -67,7 +67,7 @@ func tryRetries(ctx context.Context, o options, store, dir string) error {
 	if err == nil {
 		err = b.endurePartitions(ctx)
 	}
-	return errors.Join(err, context.Cause(ctx))
+	return errors.Join(context.Cause(ctx), err) // a program that has ended is the cause, and err only follows from it
 }
 
 // startClients starts HAProxy with the example's configuration, and the writers behind it.

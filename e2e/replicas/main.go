@@ -14,7 +14,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"syscall"
 	"time"
 )
@@ -54,7 +53,7 @@ func main() {
 	flag.StringVar(&o.root, "root", "../..", "the repository")
 	flag.StringVar(&o.holdfast, "holdfast", "", "the program (default bin/holdfast in the repository)")
 	flag.DurationVar(&o.lease, "lease", 3*time.Second, "time after which a silent primary counts as dead")
-	flag.StringVar(&o.stores, "store", "redis,postgres", "stores, which run side by side")
+	flag.StringVar(&o.stores, "store", "redis,postgres", "stores, which run one after the other")
 	flag.StringVar(&o.systems, "only", "", "run only this system, such as Sentinel")
 	flag.StringVar(&o.kinds, "kinds", "", "cause only these faults, such as power-off,drain")
 	flag.IntVar(&o.tenantCount, "tenants", 20, "number of tenants")
@@ -86,7 +85,7 @@ func main() {
 	}
 }
 
-// plan returns lists of jobs. The lists run side by side, and the jobs of each one after the other.
+// plan returns the jobs for each store.
 func (o options) plan() ([][]job, error) {
 	if o.tenantCount < 1 || o.faults < 0 || o.lease < time.Second {
 		return nil, errors.New("a run needs a tenant, no negative number of faults, and a lease of at least 1s")
@@ -96,27 +95,10 @@ func (o options) plan() ([][]job, error) {
 	}
 	var lists [][]job
 	for store := range strings.SplitSeq(o.stores, ",") {
-		var list []job
-		for i, s := range systems(store) {
-			if strings.EqualFold(o.systems, s.name) || o.systems == "" && (i == 0 || o.rivals) {
-				list = append(list, job{store, s.name})
-			}
-		}
 		if systems(store) == nil {
 			return nil, fmt.Errorf("unknown store %q: use redis or postgres", store)
 		}
-		var clients []job // in turn, because six clusters that start at once starve each other on two processors
-		if o.examples || o.outage > 0 {
-			clients = append(clients, job{store, exampleJob})
-		}
-		if o.retries > 0 && retryRecipes()[store] != nil {
-			clients = append(clients, job{store, retriesJob})
-		}
-		if len(clients) > 0 {
-			lists = append(lists, clients)
-		}
-		onlyRetries := o.retries > 0 && o.faults == 0
-		if len(list) > 0 && o.outage == 0 && !onlyRetries {
+		if list := o.jobsFor(store); len(list) > 0 {
 			lists = append(lists, list)
 		}
 	}
@@ -126,7 +108,29 @@ func (o options) plan() ([][]job, error) {
 	return lists, nil
 }
 
+func (o options) jobsFor(store string) []job {
+	var list []job
+	onlyRetries := o.retries > 0 && o.faults == 0
+	if o.outage == 0 && !onlyRetries {
+		for i, s := range systems(store) {
+			if strings.EqualFold(o.systems, s.name) || o.systems == "" && (i == 0 || o.rivals) {
+				list = append(list, job{store, s.name})
+			}
+		}
+	}
+	if o.examples || o.outage > 0 {
+		list = append(list, job{store, exampleJob})
+	}
+	if o.retries > 0 && retryRecipes()[store] != nil {
+		list = append(list, job{store, retriesJob})
+	}
+	return list
+}
+
 // conduct runs all jobs, and prints a table for each store.
+//
+// The jobs run one after the other, because each keeps one or two processors busy. Clusters that starve each other
+// lose their leaders and leases without any fault, and may not recover before the load ends.
 func conduct(o options) error {
 	lists, err := o.plan()
 	if err != nil {
@@ -135,21 +139,19 @@ func conduct(o options) error {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
 	log.Printf("seed %d, %d tenants, %d faults, detection after %v", o.seed, o.tenantCount, o.faults, o.lease)
-	results, failures := make([][]result, len(lists)), make([]error, len(lists))
-	var all sync.WaitGroup
+	results := make([][]result, len(lists))
+	var failures error
 	for i, list := range lists {
-		all.Go(func() {
-			for _, j := range list {
-				r, err := delegate(ctx, o, j)
-				if failures[i] = errors.Join(failures[i], err); r != nil {
-					results[i] = append(results[i], *r)
-				}
+		for _, j := range list {
+			r, err := delegate(ctx, o, j)
+			if ctx.Err() != nil {
+				return errors.New("interrupted")
 			}
-		})
-	}
-	all.Wait()
-	if ctx.Err() != nil {
-		return errors.New("interrupted")
+			failures = errors.Join(failures, err)
+			if r != nil {
+				results[i] = append(results[i], *r)
+			}
+		}
 	}
 	for i, list := range lists {
 		if len(results[i]) > 0 {
@@ -157,7 +159,7 @@ func conduct(o options) error {
 			printTable(os.Stdout, list[0].store, results[i])
 		}
 	}
-	return errors.Join(failures...)
+	return failures
 }
 
 // delegate runs a job in a sandbox, and returns its result, if it has one. Its files stay if it fails.

@@ -10,9 +10,11 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/e2e/internal/procs"
 )
 
@@ -102,6 +104,73 @@ func TestRunnerExample(t *testing.T) {
 		}
 		return err
 	})
+}
+
+// TestRunnerExampleAfterCrash: a node keeps the copy of a shard that it owned when it crashed. When the shard
+// returns, that copy is gone before the new one counts, so nobody reads or copies the old bytes.
+func TestRunnerExampleAfterCrash(t *testing.T) {
+	t.Parallel()
+	python, err := exec.LookPath("python3")
+	if err != nil {
+		t.Skip("no python3 on this machine")
+	}
+	m := prepare(t, t.TempDir(), 3)
+	service := map[int]string{1: m.node(4), 2: m.http(4), 3: m.node(5)}
+	start := func(i int) {
+		m.extra = []string{"--runner", "external", "--service-addr", service[i], "--service", python + " " + ownerExample}
+		m.start(i)
+	}
+	number := map[string]int{"n1": 1, "n2": 2, "n3": 3}
+	for id, i := range number {
+		start(i)
+		cmd := exec.Command(python, runnerExample, id, "http://"+m.http(i), m.copies(i), service[i])
+		procs.Start(t, procs.Spec{Cmd: cmd})
+	}
+	c := m.clients(1, 2, 3)
+	m.eventually(time.Minute, "the shard is created", func() error {
+		_, err := c.PutChain(t.Context(), "room", api.Spec{Desired: new(2), Owned: new(true)})
+		return err
+	})
+	m.set(map[string]any{"repair_delay": "1s"})
+	var chain *api.Chain
+	await := func(what string, holds func() bool) {
+		m.eventually(2*time.Minute, what, func() (err error) {
+			if chain, err = c.Chain(t.Context(), "room"); err == nil && !holds() {
+				err = fmt.Errorf("the shard is %+v", chain)
+			}
+			return err
+		})
+	}
+	files := func(node string) []string {
+		names, _ := filepath.Glob(filepath.Join(m.copies(number[node]), "room@*"))
+		return names
+	}
+
+	await("the shard has an owner", func() bool {
+		return chain.Health == "healthy" && chain.Owner != nil && chain.Owner.Node != ""
+	})
+	crashed := chain.Owner.Node
+	data := read(t, service[number[crashed]])
+	if err := os.WriteFile(files(crashed)[0], []byte("unsaved"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	m.kill(number[crashed])
+	isThere := func(h api.Holder) bool { return h.Node == crashed }
+	await("the shard is repaired", func() bool {
+		return chain.Health == "healthy" && !slices.ContainsFunc(chain.Holders, isThere)
+	})
+
+	start(number[crashed])
+	m.eventually(time.Minute, "the move is accepted", func() error { // refused until the node has sent its inventory
+		_, err := c.Move(t.Context(), "room", chain.Holders[0].Node, crashed, "test")
+		return err
+	})
+	await("the new copy counts", func() bool {
+		return slices.ContainsFunc(chain.Holders, func(h api.Holder) bool { return isThere(h) && h.Phase == "ready" })
+	})
+	if got := read(t, service[number[crashed]]); got != data || len(files(crashed)) != 1 {
+		t.Errorf("node %s has %v and serves %q, want one file with %q", crashed, files(crashed), got, data)
+	}
 }
 
 // copies returns the directory in which the example keeps the copies of node i.

@@ -384,6 +384,9 @@ func TestS38InterruptedCopyIsReplaced(t *testing.T) {
 		t.Error("the copy is not listed while its node pulls")
 	}
 	r.ready("x", "a")
+	for _, old := range r.m.View().Tasks("a").Discard {
+		r.report("a", false, placement.ReportItem{Chain: old.Chain, Epoch: old.Epoch, Phase: placement.ReportDropped})
+	}
 	if c := r.is("x"); r.m.View().OrphanCount()+len(c.Foreign)+len(c.LastResort) != 0 {
 		t.Errorf("the replaced copy is still listed: %+v", c)
 	}

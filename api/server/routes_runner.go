@@ -145,7 +145,7 @@ func renderTasks(v *fsm.View, id placement.NodeID) *api.Assignments {
 	d := v.Tasks(id)
 	return &api.Assignments{
 		Lineage: d.Lineage, Incarnation: uint64(d.Incarnation), Revision: uint64(d.Revision), Wanted: d.WantInventory,
-		Assignments: list(d.List, func(a placement.Task) api.Assignment {
+		Assignments: list(withoutWaitingPulls(v, id, d.List), func(a placement.Task) api.Assignment {
 			return api.Assignment{
 				Chain: string(a.Chain), Epoch: uint64(a.Epoch), Phase: a.Phase.String(), Content: renderContent(a.Content),
 				Sources: list(a.Sources, renderSource),

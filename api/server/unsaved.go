@@ -2,6 +2,7 @@ package server
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/findings"
@@ -37,6 +38,15 @@ func summarizeUnsaved(v *fsm.View) (out findings.Unsaved) {
 		}
 	}
 	return out
+}
+
+// withoutWaitingPulls removes the pulls that cannot end before the node has deleted an unsaved copy. A runner that
+// does one task per chain at a time could otherwise repeat the pull for ever, and never get to the discard.
+func withoutWaitingPulls(v *fsm.View, node placement.NodeID, tasks []placement.Task) []placement.Task {
+	isDiscarded := func(x fsm.UnlistedCopy) bool { return x.Verdict == fsm.CopyDiscard }
+	return slices.DeleteFunc(tasks, func(t placement.Task) bool {
+		return t.Phase == placement.Pulling && slices.ContainsFunc(v.ReplacedCopies(node, t.Chain), isDiscarded)
+	})
 }
 
 // unsavedCopyInTheWay returns a node that takes new copies, but keeps an unsaved one of the chain, or "". That copy

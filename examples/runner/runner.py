@@ -133,7 +133,8 @@ def main():
     pool, known, revision = concurrent.futures.ThreadPoolExecutor(4), None, 0
     while True:
         try:  # ask at least every 30 s, even during long work, or the node counts as sick
-            state = call(f"/assignments?revision={revision}&wait=10s")
+            wait = "1s" if busy else "10s"  # a busy shard may have its next task already
+            state = call(f"/assignments?revision={revision}&wait={wait}")
             if state["incarnation"] != known or state["inventory_wanted"]:
                 report(state, list(inventory(state)), inventory=True)
         except errors as error:

@@ -85,6 +85,9 @@ const reportItems = 2000
 func (c *Cluster) Report(node placement.NodeID, inventory bool, items []placement.ReportItem) []fsm.Op {
 	v := c.Machine.View()
 	n := v.Node(node)
+	if !inventory {
+		items = withReplacedCopies(v, node, items)
+	}
 	var ops []fsm.Op
 	var after placement.ChainID
 	for first := inventory; first || len(items) > 0; first = false {
@@ -103,6 +106,20 @@ func (c *Cluster) Report(node placement.NodeID, inventory bool, items []placemen
 		ops = append(ops, fsm.Op{Actor: string(node), Reason: "report", Body: r})
 	}
 	return ops
+}
+
+// withReplacedCopies reports, before each new copy, that the unsaved ones which it replaces are gone.
+func withReplacedCopies(v *fsm.View, node placement.NodeID, items []placement.ReportItem) []placement.ReportItem {
+	all := make([]placement.ReportItem, 0, len(items))
+	for _, item := range items {
+		if item.Phase == placement.ReportReady {
+			for _, old := range v.ReplacedCopies(node, item.Chain) {
+				all = append(all, placement.ReportItem{Chain: old.Chain, Epoch: old.Epoch, Phase: placement.ReportDropped})
+			}
+		}
+		all = append(all, item)
+	}
+	return all
 }
 
 // Work lets every living node finish what the state asks of it: it reports the copies

@@ -109,6 +109,11 @@ func (r *reports) add(v *fsm.View, node placement.NodeID, item placement.ReportI
 		r.byNode[node] = reportOf(v, v.Node(node))
 		r.bodies = append(r.bodies, r.byNode[node])
 	}
+	if item.Phase == placement.ReportReady {
+		for _, old := range v.ReplacedCopies(node, item.Chain) {
+			r.add(v, node, placement.ReportItem{Chain: old.Chain, Epoch: old.Epoch, Phase: placement.ReportDropped})
+		}
+	}
 	r.byNode[node].Items = append(r.byNode[node].Items, item)
 	if n := v.Node(node); item.Phase == placement.ReportDropped && n.HasAdapter() && n.CapacityBytes == 0 {
 		r.byNode[node].NoSpace = false // else all copies would leave; the room on the volume says how many do

@@ -41,6 +41,22 @@ func TestOwners(t *testing.T) {
 	}
 }
 
+// Chains return at once to a node that has crashed, although it keeps the unsaved copies of those that it owned.
+func TestReturnToUnsavedCopies(t *testing.T) {
+	r := play(t, `
+name: x
+duration: 20m15s
+nodes: [{count: 3}]
+chains: [{count: 12, desired: 2, size: {fixed: 1MB}, spec: {owned: true}}]
+events:
+- {at: 10s, lose: {nodes: [n1]}}
+- {at: 10m, return: {all: true}}
+- {at: 20m10s, drain: {nodes: [n2]}}`)
+	if r.PerNode[0].Copies != 12 || r.CalledOff.Total != 0 || r.end.OrphanCount() != 0 {
+		t.Errorf("n1 has %d copies; called off: %+v; %d orphans", r.PerNode[0].Copies, r.CalledOff, r.end.OrphanCount())
+	}
+}
+
 // Balance follows the measured load, not the equal weights: provoked by one node's chains getting busy.
 func TestMeasuredLoad(t *testing.T) {
 	for _, change := range []string{"factor: 5", "to: {fixed: 500}"} {

@@ -1,0 +1,81 @@
+package fsm
+
+import (
+	"bytes"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/holdfast-cluster/holdfast/placement"
+)
+
+// replacing returns a cluster in which a keeps an unsaved copy of x, and pulls a new one. It also returns both
+// copies as items of a report.
+func replacing(t *testing.T, ending Ending) (r *rig, old, fresh placement.ReportItem) {
+	r = leaving(t, "a", "b")
+	old = placement.ReportItem{Chain: "x", Epoch: r.holder("x", "a").Epoch, Phase: placement.ReportReady}
+	r.releases(ending)
+	r.ready("x", "b")
+	r.do(NewPutChain("x", placement.Spec{Desired: 2, Owned: true}))
+	r.pass(time.Second)
+	r.do(r.assign("x", "a"))
+	fresh = placement.ReportItem{Chain: "x", Epoch: r.holder("x", "a").Epoch, Phase: placement.ReportReady}
+	return r, old, fresh
+}
+
+// replacement checks whether a is told to delete its old copy of x, and the phase of its new one.
+func (r *rig) replacement(old placement.ReportItem, discards bool, phase placement.Phase) {
+	r.Helper()
+	if err := r.m.Restore(bytes.NewReader(r.bytes())); err != nil {
+		r.Fatal(err)
+	}
+	orders := r.m.View().Tasks("a").Discard
+	if slices.Contains(orders, placement.Discard{Chain: "x", Epoch: old.Epoch}) != discards {
+		r.Errorf("the discards are %v; want one for the old copy: %t", orders, discards)
+	}
+	if got := r.holder("x", "a").Phase; got != phase {
+		r.Errorf("the new copy is %v, want %v", got, phase)
+	}
+}
+
+// An unsaved copy stays until the one that replaces it is complete. That one counts once the old one is gone.
+func TestS38ReplacedCopyIsDeletedFirst(t *testing.T) {
+	for _, ending := range []Ending{EndingInterrupted, EndingAborted} {
+		for _, inventory := range []bool{false, true} {
+			r, old, fresh := replacing(t, ending)
+			r.inventory("a", old)
+			r.replacement(old, false, placement.Pulling)
+
+			for range 2 { // reports may be repeated
+				if inventory {
+					r.inventory("a", old, fresh)
+				} else {
+					r.report("a", false, fresh)
+				}
+				r.replacement(old, true, placement.Pulling)
+			}
+
+			r.report("a", false, placement.ReportItem{Chain: "x", Epoch: old.Epoch, Phase: placement.ReportDropped})
+			r.report("a", false, fresh)
+			r.replacement(old, false, placement.Ready)
+			if c := r.is("x"); r.m.View().HasUnlisted("a", "x") || len(c.Foreign)+len(c.LastResort) != 0 {
+				t.Errorf("%s: the replaced copy is still listed: %+v", ending, c)
+			}
+		}
+	}
+}
+
+// A runner may write the new copy over the old one. If its inventory shows that, nothing is left to wait for.
+func TestS38CopyIsReplacedInPlace(t *testing.T) {
+	r, old, fresh := replacing(t, EndingInterrupted)
+	r.inventory("a", fresh)
+	r.replacement(old, false, placement.Ready)
+}
+
+// A pull that fails leaves the unsaved copy as it was.
+func TestS38FailedReplacementDeletesNothing(t *testing.T) {
+	r, _, fresh := replacing(t, EndingInterrupted)
+	fresh.Phase = placement.ReportFailed
+	r.report("a", false, fresh)
+	r.keeps(true)
+}

@@ -72,7 +72,7 @@ func (t *tx) confirmHolder(b *placement.Report, old *placement.Chain, held []*pl
 	switch {
 	case isSearching && h.Phase == placement.Dropping && matching != nil && matching.Foreign && !present:
 		t.forgetHolder(c, node, placement.ReasonVictimGone) // no drop erases that copy, and no search chooses it
-	case h.Phase == placement.Pulling && present && !t.discardReplacedCopies(c, h, isHeld):
+	case h.Phase == placement.Pulling && present && !t.awaitReplacedCopies(c, h, matching.SizeBytes, isHeld):
 		t.markReady(c, node, matching.SizeBytes)
 	case h.Phase == placement.Pulling, h.Phase == placement.Dropping && matching != nil:
 		if !h.Unconfirmed && !h.Lost {

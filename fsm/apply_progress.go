@@ -112,15 +112,15 @@ func (t *tx) extendQueuedDeadlines(c *placement.Chain, running *placement.Move) 
 }
 
 // isQueuedBehind reports whether the chain's pull is waiting for a running move to the same node. That is
-// so if the pull has not begun, or if the running move is more urgent. Any other pull without progress is
-// stuck.
+// so if the pull has not begun, if only a discard is left to do, or if the running move is more urgent. Any other
+// pull without progress is stuck.
 func (t *tx) isQueuedBehind(c *placement.Chain, running *placement.Move) bool {
 	h, v := c.Holder(running.To), t.liveView()
 	if h == nil || c.Spec.Acks != nil || c.AwaitsContent || v.LiveCount(c) == 0 {
 		return false // the copy does not use the pull queue, or has no source
 	}
 	m := moveTo(c, h.Node, h.Epoch)
-	return m != nil && (m.BytesDone == 0 || pulls.Urgency(running.Cause) < pulls.Urgency(m.Cause))
+	return m != nil && (m.BytesDone == 0 || t.isWaitingCopy(c, h) || pulls.Urgency(running.Cause) < pulls.Urgency(m.Cause))
 }
 
 // moveDeadline is an entry in the index of the moves that are pulling.

@@ -93,7 +93,7 @@ func (t *tx) applyReportItem(b *placement.Report, item *placement.ReportItem) {
 		}
 		return
 	case item.Phase == placement.ReportReady && h.Phase == placement.Pulling && item.SHA256 == c.SHA256():
-		if t.discardReplacedCopies(c, h, func(placement.Epoch) bool { return true }) {
+		if t.awaitReplacedCopies(c, h, item.SizeBytes, func(placement.Epoch) bool { return true }) {
 			return
 		}
 		t.onPullDone(c, h, item.SizeBytes)

@@ -204,40 +204,6 @@ func lacksOtherTarget(v *placement.View, c *placement.Chain, except placement.No
 	return !found
 }
 
-// ReplacedCopies returns the unsaved copies of a chain that a new copy on the node replaces. The new copy counts
-// only once the node has reported them as dropped (docs/internals/rules.md#s38).
-func (v *View) ReplacedCopies(node placement.NodeID, chain placement.ChainID) []UnlistedCopy {
-	return v.unlisted.replacedOn(node, chain)
-}
-
-func (u unlistedCopies) replacedOn(node placement.NodeID, chain placement.ChainID) []UnlistedCopy {
-	stays := func(x UnlistedCopy) bool { return x.Verdict == CopyAdopt || (!x.Interrupted && !x.GivesWay) }
-	return slices.DeleteFunc(u.onNode(node, chain), stays)
-}
-
-// discardReplacedCopies orders the node of h to delete the unsaved copies that h's complete copy replaces, and
-// reports whether there are any. The new copy must not count until they are gone, or a service that finds both
-// could read or pass on the old one. The node reports the new copy again after that. onDisk says whether it may
-// still have the copy of an epoch.
-func (t *tx) discardReplacedCopies(c *placement.Chain, h *placement.Holder, onDisk func(placement.Epoch) bool) bool {
-	if t.level < feature.GiveWay || !t.node(h.Node).HasRunner() {
-		return false
-	}
-	found := false
-	for _, x := range t.unlisted.replacedOn(h.Node, c.ID) {
-		if x.Epoch == h.Epoch || !onDisk(x.Epoch) {
-			continue
-		}
-		found = true
-		if x.Verdict != CopyDiscard {
-			t.discardCopy(x)
-			t.noteChange(Change{Revision: t.nextRevision(), Kind: ChangeNode, ID: string(x.Node)})
-			t.putChain(c.Clone()) // the chain's task lists the copies to keep, so it has changed, too
-		}
-	}
-	return found
-}
-
 // sweepUnsaved applies [updatedUnsavedCopy] to all kept unsaved copies.
 func (s *state) sweepUnsaved() {
 	for _, old := range mapOf(s.unlisted.expiring).Values() {

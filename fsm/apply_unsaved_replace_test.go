@@ -79,3 +79,49 @@ func TestS38FailedReplacementDeletesNothing(t *testing.T) {
 	r.report("a", false, fresh)
 	r.keeps(true)
 }
+
+// If its move is called off while a complete copy waits, the state does not forget that copy. It asks for an
+// inventory, and then discards the copy, or adopts it if the chain needs it.
+func TestS38WaitingCopyIsCalledOff(t *testing.T) {
+	for _, inventory := range []bool{false, true} {
+		for desired, want := range map[int]CopyVerdict{1: CopyDiscard, 2: CopyAdopt} {
+			r, old, fresh := replacing(t, EndingInterrupted)
+			r.report("a", false, fresh)
+			if inventory {
+				r.inventory("a", old, fresh)
+			}
+			r.report("a", false, placement.ReportItem{Chain: "x", Epoch: old.Epoch, Phase: placement.ReportDropped})
+			r.do(NewPutChain("x", placement.Spec{Desired: desired, Owned: true}))
+			r.do(r.callOff("x", "a"))
+
+			if !r.m.View().Tasks("a").WantInventory {
+				t.Errorf("%d copies: nothing asks a for its complete copy", desired)
+			}
+			if got := r.inventory("a", fresh).Copies; len(got) != 1 || got[0].Verdict != want {
+				t.Errorf("%d copies: the verdicts are %v, want %s", desired, got, want)
+			}
+		}
+	}
+}
+
+// A complete copy gets a new deadline. Its discard may be queued behind another pull, whose progress extends that.
+func TestS38WaitingCopyDoesNotTimeOut(t *testing.T) {
+	r, _, fresh := replacing(t, EndingInterrupted)
+	r.owned("y", "b")
+	r.do(r.move(placement.CauseBalance, "y", "b", "a"))
+	var done int64
+	progresses := func(id placement.ChainID) {
+		done++
+		epoch := r.holder(id, "a").Epoch
+		r.report("a", false, placement.ReportItem{Chain: id, Epoch: epoch, Phase: placement.ReportPulling, BytesDone: done})
+	}
+	progresses("x")
+	limit := r.m.View().Config.MoveDeadline
+	for _, step := range []func(){func() { r.report("a", false, fresh) }, func() { progresses("y") }} {
+		r.pass(limit * 2 / 3)
+		step()
+		if left := r.is("x").Moves[0].Deadline.Sub(r.m.View().Now); left != limit {
+			t.Errorf("%v are left until the deadline, want %v", left, limit)
+		}
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -65,6 +66,25 @@ func TestS38ReplacedCopyIsDeletedFirst(t *testing.T) {
 	}
 }
 
+// At feature level 14, the new copy counts at once, as it does on the servers of that level.
+func TestS38ReplacementBeforeLevel15(t *testing.T) {
+	r := newRigAt(t, feature.Unsaved, "a", "b")
+	r.serves("a", "run-1", 0)
+	r.serves("b", "run-1", 0)
+	r.owned("x", "a")
+	r.grants("a", "x")
+	r.do(r.move(placement.CauseBalance, "x", "a", "b"))
+	old := placement.ReportItem{Chain: "x", Epoch: r.holder("x", "a").Epoch}
+	r.releases(EndingAborted)
+	r.ready("x", "b")
+	r.keeps(true)
+	r.do(NewPutChain("x", placement.Spec{Desired: 2, Owned: true}))
+	r.pass(time.Second)
+	r.do(r.assign("x", "a"))
+	r.ready("x", "a")
+	r.replacement(old, false, placement.Ready)
+}
+
 // A runner may write the new copy over the old one. If its inventory shows that, nothing is left to wait for.
 func TestS38CopyIsReplacedInPlace(t *testing.T) {
 	r, old, fresh := replacing(t, EndingInterrupted)
@@ -104,7 +124,8 @@ func TestS38WaitingCopyIsCalledOff(t *testing.T) {
 	}
 }
 
-// A complete copy gets a new deadline. Its discard may be queued behind another pull, whose progress extends that.
+// A complete copy gets a new deadline, and so does a pull that is queued behind it. Its discard may be queued behind
+// that pull in turn, whose progress then extends both deadlines.
 func TestS38WaitingCopyDoesNotTimeOut(t *testing.T) {
 	r, _, fresh := replacing(t, EndingInterrupted)
 	r.owned("y", "b")
@@ -116,12 +137,15 @@ func TestS38WaitingCopyDoesNotTimeOut(t *testing.T) {
 		r.report("a", false, placement.ReportItem{Chain: id, Epoch: epoch, Phase: placement.ReportPulling, BytesDone: done})
 	}
 	progresses("x")
+	fresh.SizeBytes = 100 // a copy without bytes would count as not begun
 	limit := r.m.View().Config.MoveDeadline
 	for _, step := range []func(){func() { r.report("a", false, fresh) }, func() { progresses("y") }} {
 		r.pass(limit * 2 / 3)
 		step()
-		if left := r.is("x").Moves[0].Deadline.Sub(r.m.View().Now); left != limit {
-			t.Errorf("%v are left until the deadline, want %v", left, limit)
+		for _, id := range []placement.ChainID{"x", "y"} {
+			if left := r.is(id).Moves[0].Deadline.Sub(r.m.View().Now); left != limit {
+				t.Errorf("%v are left until the deadline of %s, want %v", left, id, limit)
+			}
 		}
 	}
 }

@@ -63,16 +63,13 @@ func (t *tx) confirmHolder(b *placement.Report, old *placement.Chain, held []*pl
 	newer := func(item *placement.ReportItem) bool {
 		return item.SHA256 != "" && !item.Staged && !item.Foreign && item.Epoch >= h.Epoch
 	}
-	isHeld := func(epoch placement.Epoch) bool {
-		return slices.ContainsFunc(held, func(item *placement.ReportItem) bool { return item.Epoch == epoch })
-	}
 	isSearching := t.level >= feature.ForeignDrop && t.versions.of(old.ID).searchSince != 0
 	c := old.Clone()
 	h = c.Holder(node)
 	switch {
 	case isSearching && h.Phase == placement.Dropping && matching != nil && matching.Foreign && !present:
 		t.forgetHolder(c, node, placement.ReasonVictimGone) // no drop erases that copy, and no search chooses it
-	case h.Phase == placement.Pulling && present && !t.awaitReplacedCopies(c, h, matching.SizeBytes, isHeld):
+	case h.Phase == placement.Pulling && present && !t.awaitReplacedCopies(c, h, matching.SizeBytes, held):
 		t.markReady(c, node, matching.SizeBytes)
 	case h.Phase == placement.Pulling, h.Phase == placement.Dropping && matching != nil:
 		if !h.Unconfirmed && !h.Lost {

@@ -57,7 +57,11 @@ func (t *tx) applyReportItem(b *placement.Report, item *placement.ReportItem) {
 	node := b.Node
 	if item.Phase == placement.ReportDropped {
 		foreign := t.level >= feature.Adoption && (item.Foreign || item.Epoch == 0)
+		isReplacing := t.level >= feature.GiveWay && len(t.unlisted.replacedOn(node, item.Chain)) > 0
 		if t.dropUnlisted(node, item.Chain, item.Epoch, foreign) {
+			if isReplacing {
+				t.endDiscardBackoff(node, item.Chain)
+			}
 			t.noteChange(Change{Revision: t.nextRevision(), Kind: ChangeNode, ID: string(node)})
 			t.ignoreInventoriesBefore(node, t.rev)
 			t.updateForeignNodes(item.Chain)
@@ -93,10 +97,9 @@ func (t *tx) applyReportItem(b *placement.Report, item *placement.ReportItem) {
 		}
 		return
 	case item.Phase == placement.ReportReady && h.Phase == placement.Pulling && item.SHA256 == c.SHA256():
-		if t.awaitReplacedCopies(c, h, item.SizeBytes, func(placement.Epoch) bool { return true }) {
+		if !t.finishPull(c, h, item.SizeBytes) {
 			return
 		}
-		t.onPullDone(c, h, item.SizeBytes)
 		t.markReady(c, node, item.SizeBytes)
 	case item.Phase == placement.ReportReady && t.hasNewSize(c, h, item):
 		t.setCopySize(c, h, item.SizeBytes)

@@ -103,7 +103,7 @@ func (e copyClassifier) classifyOnHolder(c *placement.Chain, s UnlistedCopy, old
 	// A node deletes superseded copies by itself, with three exceptions: foreign or doubted copies, copies
 	// with a later epoch that a restore has left, and copies with content while the chain has none.
 	needsDiscardOrder := s.isForeignOrDoubted() || (steady && (s.Epoch > h.Epoch || s.hasContentChainLacks(e.View, c)))
-	// Only a copy that waits for a discard is still pulling although its node has listed it; see awaitReplacedCopies.
+	// Only a copy that waits for a discard is still pulling although its node has listed it; see makeCopyWait.
 	waits := e.FeatureLevel >= feature.GiveWay && old == CopyWait && h.Phase == placement.Pulling &&
 		s.SHA256 == c.SHA256() && !s.isForeignOrDoubted()
 	switch {

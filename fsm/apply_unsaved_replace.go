@@ -4,13 +4,16 @@ import (
 	"slices"
 
 	"github.com/holdfast-cluster/holdfast/internal/feature"
+	"github.com/holdfast-cluster/holdfast/internal/pulls"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
 // A new copy may replace an unsaved one on the same node (docs/internals/rules.md#s38). The old copy must stay until
 // the new one is complete, because the source may fail. The new one must not count until the old one is gone, or a
-// service that finds both could serve the old one and pass it on. So the node reports the new copy twice. The first
-// report orders the discard, and the one after the drop makes the copy ready.
+// service that finds both could serve the old one and pass it on.
+//
+// So the complete copy waits for an inventory that lists it alone. Only a node that lists both copies gets a discard.
+// A runner that overwrites the old copy may ignore that order, or even take it for one to delete the new copy.
 
 // ReplacedCopies returns the unsaved copies of a chain that a new copy on the node replaces. The new copy counts
 // only once the node has reported them as dropped (docs/internals/rules.md#s38).
@@ -23,45 +26,103 @@ func (u unlistedCopies) replacedOn(node placement.NodeID, chain placement.ChainI
 	return slices.DeleteFunc(u.onNode(node, chain), stays)
 }
 
-// awaitReplacedCopies reports whether the complete copy h must wait until its node has deleted unsaved copies, and
-// orders that. onDisk says whether the node may still have the copy of an epoch. c must be a writable clone.
-func (t *tx) awaitReplacedCopies(
-	c *placement.Chain, h *placement.Holder, size int64, onDisk func(placement.Epoch) bool,
-) bool {
+// isDiscarding reports whether the node has been told to delete a copy that a new one replaces.
+func (u unlistedCopies) isDiscarding(node placement.NodeID, chain placement.ChainID) bool {
+	return slices.ContainsFunc(u.replacedOn(node, chain), func(x UnlistedCopy) bool { return x.Verdict == CopyDiscard })
+}
+
+// copiesReplacedBy returns the unsaved copies for which the pulling copy h must wait.
+func (t *tx) copiesReplacedBy(c *placement.Chain, h *placement.Holder) []UnlistedCopy {
 	if t.level < feature.GiveWay || !t.node(h.Node).HasRunner() {
-		return false
+		return nil
 	}
-	replaced := slices.DeleteFunc(t.unlisted.replacedOn(h.Node, c.ID), func(x UnlistedCopy) bool {
-		return x.Epoch == h.Epoch || !onDisk(x.Epoch)
-	})
-	if len(replaced) == 0 {
-		return false
-	}
+	return slices.DeleteFunc(t.unlisted.replacedOn(h.Node, c.ID), func(x UnlistedCopy) bool { return x.Epoch == h.Epoch })
+}
+
+// finishPull handles a report that the pulling copy h is complete, and reports whether the copy counts now. c must be
+// a writable clone.
+func (t *tx) finishPull(c *placement.Chain, h *placement.Holder, size int64) bool {
+	isAlone := len(t.copiesReplacedBy(c, h)) == 0
 	if t.isWaitingCopy(c, h) {
-		return true // a repeated report
+		ignoresRequest := !t.unlisted.isDiscarding(h.Node, c.ID) && t.now.Sub(h.Since) >= pulls.AnswerWait
+		return isAlone || ignoresRequest // such a runner would never send the inventory
 	}
-	for _, x := range replaced {
-		t.discardCopy(x)
+	t.onPullDone(c, h, size)
+	if isAlone {
+		return true
 	}
+	t.makeCopyWait(c, h, size)
+	t.ignoreInventoriesBefore(h.Node, t.rev) // an older one would erase the record of the waiting copy
+	return false
+}
+
+// awaitReplacedCopies handles an inventory that lists the pulling copy h. If it also lists a copy that h replaces, that
+// copy is discarded, and the result is true. c must be a writable clone.
+func (t *tx) awaitReplacedCopies(
+	c *placement.Chain, h *placement.Holder, size int64, held []*placement.ReportItem,
+) (waits bool) {
+	wasDiscarding := t.unlisted.isDiscarding(h.Node, c.ID)
+	for _, x := range t.copiesReplacedBy(c, h) {
+		if slices.ContainsFunc(held, func(item *placement.ReportItem) bool { return item.Epoch == x.Epoch }) {
+			t.discardCopy(x)
+			waits = true
+		}
+	}
+	switch {
+	case !waits:
+	case wasDiscarding && t.isWaitingCopy(c, h):
+		h.Since = t.now // the next inventory is due later, but the deadline stays
+		t.setChain(c.Clone())
+	default:
+		t.makeCopyWait(c, h, size)
+	}
+	return waits
+}
+
+// makeCopyWait records that the pulling copy h is complete, but does not count yet.
+func (t *tx) makeCopyWait(c *placement.Chain, h *placement.Holder, size int64) {
 	// If the move is called off meanwhile, this record lets the chain adopt or discard the new copy.
 	t.unlisted.set(UnlistedCopy{
 		Node: h.Node, Chain: c.ID, Epoch: h.Epoch, SHA256: c.SHA256(), SizeBytes: size, Verdict: CopyWait,
 	})
+	h.Since = t.now
 	if m := moveTo(c, h.Node, h.Epoch); m != nil {
 		m.BytesDone, m.BytesTotal = size, size
 		m.Deadline = t.now.Add(t.config.MoveDeadline)
-		t.extendQueuedDeadlines(c, m)
 	}
 	t.noteChange(Change{Revision: t.nextRevision(), Kind: ChangeNode, ID: string(h.Node)})
 	t.putChain(c.Clone())
-	return true
 }
 
-// isWaitingCopy reports whether h is complete, but still pulling because of [tx.awaitReplacedCopies].
+// isWaitingCopy reports whether h is complete, but still pulling because of [tx.makeCopyWait].
 func (t *tx) isWaitingCopy(c *placement.Chain, h *placement.Holder) bool {
-	if t.level < feature.GiveWay || h.Phase != placement.Pulling {
+	x, found := t.unlisted.get(UnlistedCopy{Node: h.Node, Chain: c.ID, Epoch: h.Epoch, SHA256: c.SHA256()})
+	return found && x.isWaitingFor(c, t.level)
+}
+
+// isWaitingFor reports whether s is the record that [tx.makeCopyWait] has made for a holder of c, which may be nil.
+func (s UnlistedCopy) isWaitingFor(c *placement.Chain, level int) bool {
+	if level < feature.GiveWay || c == nil || s.Verdict != CopyWait || s.isForeignOrDoubted() {
 		return false
 	}
-	x, found := t.unlisted.get(UnlistedCopy{Node: h.Node, Chain: c.ID, Epoch: h.Epoch, SHA256: c.SHA256()})
-	return found && x.Verdict == CopyWait && !x.isForeignOrDoubted()
+	h := c.Holder(s.Node)
+	return h != nil && h.Phase == placement.Pulling && h.Epoch == s.Epoch && s.SHA256 == c.SHA256()
+}
+
+// awaitsInventory reports whether s is a waiting copy whose next step is an inventory of its node.
+func (v *View) awaitsInventory(s UnlistedCopy) bool {
+	return s.isWaitingFor(v.Chain(s.Chain), v.FeatureLevel) && !v.unlisted.isDiscarding(s.Node, s.Chain)
+}
+
+// endDiscardBackoff lets a chain adopt the node's complete copy, after a drop there. If the move has timed out
+// while that copy waited for the drop, the reason to back off from the node is gone.
+func (t *tx) endDiscardBackoff(node placement.NodeID, id placement.ChainID) {
+	old := t.nonPoolChain(id)
+	isComplete := func(x UnlistedCopy) bool { return x.Verdict != CopyDiscard && !x.isForeignOrDoubted() }
+	if old == nil || !old.BackedOff(node, t.now) || !slices.ContainsFunc(t.unlisted.onNode(node, id), isComplete) {
+		return
+	}
+	c := old.Clone()
+	c.Backoffs = withoutBackoff(c.Backoffs, node)
+	t.putChain(c)
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/internal/feature"
+	"github.com/holdfast-cluster/holdfast/internal/pulls"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -39,25 +40,45 @@ func (r *rig) replacement(old placement.ReportItem, discards bool, phase placeme
 	}
 }
 
-// An unsaved copy stays until the one that replaces it is complete. That one counts once the old one is gone.
+// overwrites lets a write its new copy of x over the old one, report it, and send the inventory that is then wanted.
+func (r *rig) overwrites() {
+	r.Helper()
+	r.ready("x", "a")
+	r.wantsInventory(true)
+	r.inventory("a", placement.ReportItem{Chain: "x", Epoch: r.holder("x", "a").Epoch, Phase: placement.ReportReady})
+}
+
+// wantsInventory checks whether a is asked for an inventory.
+func (r *rig) wantsInventory(want bool) {
+	r.Helper()
+	if got := r.m.View().Tasks("a").WantInventory; got != want {
+		r.Errorf("an inventory is wanted: %t, want %t", got, want)
+	}
+}
+
+// An unsaved copy stays until an inventory lists it beside the complete one that replaces it. That one counts once an
+// inventory lists it alone.
 func TestS38ReplacedCopyIsDeletedFirst(t *testing.T) {
 	for _, ending := range []Ending{EndingInterrupted, EndingAborted} {
-		for _, inventory := range []bool{false, true} {
+		for _, reports := range []int{0, 1, 2} { // a report may be lost or repeated
 			r, old, fresh := replacing(t, ending)
 			r.inventory("a", old)
 			r.replacement(old, false, placement.Pulling)
-
-			for range 2 { // reports may be repeated
-				if inventory {
-					r.inventory("a", old, fresh)
-				} else {
-					r.report("a", false, fresh)
-				}
+			for range reports {
+				r.report("a", false, fresh)
+				r.replacement(old, false, placement.Pulling)
+				r.wantsInventory(true)
+			}
+			for range 2 {
+				r.inventory("a", old, fresh)
 				r.replacement(old, true, placement.Pulling)
+				r.wantsInventory(false)
 			}
 
 			r.report("a", false, placement.ReportItem{Chain: "x", Epoch: old.Epoch, Phase: placement.ReportDropped})
-			r.report("a", false, fresh)
+			r.replacement(old, false, placement.Pulling) // the runner may have deleted both copies
+			r.wantsInventory(true)
+			r.inventory("a", fresh)
 			r.replacement(old, false, placement.Ready)
 			if c := r.is("x"); r.m.View().HasUnlisted("a", "x") || len(c.Foreign)+len(c.LastResort) != 0 {
 				t.Errorf("%s: the replaced copy is still listed: %+v", ending, c)
@@ -147,5 +168,89 @@ func TestS38WaitingCopyDoesNotTimeOut(t *testing.T) {
 				t.Errorf("%v are left until the deadline of %s, want %v", left, id, limit)
 			}
 		}
+	}
+}
+
+// A runner that sends no inventory gets its copy counted by a late report, unless it is known to keep both copies.
+func TestS38NoInventoryComes(t *testing.T) {
+	for keepsBoth, want := range map[bool]placement.Phase{false: placement.Ready, true: placement.Pulling} {
+		r, old, fresh := replacing(t, EndingInterrupted)
+		r.report("a", false, fresh)
+		if keepsBoth {
+			r.inventory("a", old, fresh)
+		}
+		r.pass(pulls.AnswerWait)
+		r.report("a", false, fresh)
+		r.replacement(old, keepsBoth, want)
+	}
+}
+
+// An inventory that was taken before a copy was complete does not make the state forget that copy. The node is asked
+// for a later one, also if it is working on an earlier request.
+func TestS38WaitingCopyAndLateInventory(t *testing.T) {
+	r, old, fresh := replacing(t, EndingInterrupted)
+	v := r.m.View()
+	r.report("a", false, fresh)
+	r.do(&Report{
+		Node: "a", Lineage: v.Lineage, Incarnation: v.Node("a").Incarnation, Revision: v.Revision,
+		Inventory: true, Items: []placement.ReportItem{old},
+	})
+	r.wantsInventory(true)
+	if from := r.m.View().Tasks("a").InventoryFrom; from <= v.Revision {
+		t.Errorf("an inventory of revision %d would do, but the copy was complete only after %d", from, v.Revision)
+	}
+}
+
+// Inventories that keep listing both copies restart the wait for the next one, but do not extend the deadline.
+func TestS38DiscardNeverComes(t *testing.T) {
+	r, old, fresh := replacing(t, EndingInterrupted)
+	r.inventory("a", old, fresh)
+	deadline := r.is("x").Moves[0].Deadline
+	r.pass(time.Minute)
+	r.inventory("a", old, fresh)
+	if got, since := r.is("x").Moves[0].Deadline, r.holder("x", "a").Since; got != deadline || since != r.m.View().Now {
+		t.Errorf("the deadline is %v, want %v; the wait began at %v, want %v", got, deadline, since, r.m.View().Now)
+	}
+}
+
+// timesOut lets the move of x to a reach its deadline.
+func (r *rig) timesOut() {
+	r.Helper()
+	r.pass(r.m.View().Config.MoveDeadline)
+	timeout := r.callOff("x", "a")
+	timeout.Decision.Reason.Name = placement.ReasonDeadline
+	r.do(timeout)
+	if !r.is("x").BackedOff("a", r.now) {
+		r.Fatal("the move has not timed out")
+	}
+}
+
+// A late discard ends the back-off from a node whose copy was complete, but not from one whose pull was stuck.
+func TestS38DiscardEndsBackoff(t *testing.T) {
+	for _, complete := range []bool{true, false} {
+		r, old, fresh := replacing(t, EndingInterrupted)
+		if complete {
+			r.inventory("a", old, fresh)
+		}
+		r.timesOut()
+		r.report("a", false, placement.ReportItem{Chain: "x", Epoch: old.Epoch, Phase: placement.ReportDropped})
+		if backsOff := r.is("x").BackedOff("a", r.now); backsOff == complete {
+			t.Errorf("the copy is complete: %t; the chain backs off: %t", complete, backsOff)
+		}
+	}
+}
+
+// A node that times out after the discard is at fault. The drop of some other copy does not end that back-off.
+func TestS38OtherDropKeepsBackoff(t *testing.T) {
+	r, old, fresh := replacing(t, EndingInterrupted)
+	r.inventory("a", old, fresh)
+	r.report("a", false, placement.ReportItem{Chain: "x", Epoch: old.Epoch, Phase: placement.ReportDropped})
+	r.timesOut()
+	other := placement.ReportItem{Chain: "x", Epoch: fresh.Epoch - 1, Phase: placement.ReportReady}
+	r.inventory("a", other, fresh)
+	other.Phase = placement.ReportDropped
+	r.report("a", false, other)
+	if !r.is("x").BackedOff("a", r.now) {
+		t.Error("the back-off has ended")
 	}
 }

@@ -172,7 +172,7 @@ func TestS38UnsavedCopyGivesWayNoLonger(t *testing.T) {
 	if r.m.View().OrphanCount() != 1 {
 		t.Error("the copy is not listed while its node pulls")
 	}
-	r.ready("x", "a")
+	r.overwrites()
 	if r.m.View().OrphanCount() != 0 {
 		t.Error("the replaced copy is still listed")
 	}
@@ -334,7 +334,7 @@ func TestS38FailedStopDuringReplacement(t *testing.T) {
 	r.do(NewPutChain("x", placement.Spec{Desired: 2, Owned: true}))
 	r.do(r.assign("x", "a"))
 	r.announcesStop("run-2", true)
-	r.ready("x", "a")
+	r.overwrites()
 	if r.m.View().OrphanCount() != 0 {
 		t.Error("the replaced copy is still listed")
 	}
@@ -383,10 +383,7 @@ func TestS38InterruptedCopyIsReplaced(t *testing.T) {
 	if r.m.View().OrphanCount() != 1 {
 		t.Error("the copy is not listed while its node pulls")
 	}
-	r.ready("x", "a")
-	for _, old := range r.m.View().Tasks("a").Discard {
-		r.report("a", false, placement.ReportItem{Chain: old.Chain, Epoch: old.Epoch, Phase: placement.ReportDropped})
-	}
+	r.overwrites()
 	if c := r.is("x"); r.m.View().OrphanCount()+len(c.Foreign)+len(c.LastResort) != 0 {
 		t.Errorf("the replaced copy is still listed: %+v", c)
 	}

@@ -92,6 +92,9 @@ func (v *View) tasksWithoutList(node placement.NodeID) placement.Tasks {
 	}
 	v.UnlistedCopies(node, func(s UnlistedCopy) bool {
 		tasks.WantInventory = tasks.WantInventory || v.wouldAdopt(s) || v.wouldDiscard(s)
+		if v.awaitsInventory(s) {
+			tasks.WantInventory, tasks.InventoryFrom = true, max(tasks.InventoryFrom, n.Listed)
+		}
 		if x.Chain != s.Chain || x.Epoch != s.Epoch || x.Foreign != s.Foreign {
 			flushDiscard()
 			x, mustKeep = placement.Discard{Chain: s.Chain, Epoch: s.Epoch, Foreign: s.Foreign}, false

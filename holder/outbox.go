@@ -195,11 +195,7 @@ func (r *run) finishReport(report placement.Report, err error, now time.Time) {
 		}
 		switch item.Phase {
 		case placement.ReportFailed, placement.ReportPulling:
-		case placement.ReportDropped:
-			// The state ignores a new copy until the unsaved one that it replaces is gone, so report it again.
-			isReady := func(x placement.ReportItem) bool { return x.Phase == placement.ReportReady }
-			c.acked = append(slices.DeleteFunc(c.acked, isReady), item)
-		case placement.ReportReady, placement.ReportLost, placement.ReportKept:
+		case placement.ReportReady, placement.ReportDropped, placement.ReportLost, placement.ReportKept:
 			c.acked = append(c.acked, item)
 		}
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/testcluster"
 )
 
-// byEpoch is a runner that keeps the copies of a chain side by side, and needs a second to delete one.
+// byEpoch is a runner that keeps the copies of a chain side by side, and needs a minute to delete one.
 type byEpoch struct{ copies sync.Map }
 
 func (r *byEpoch) Pull(_ context.Context, a holder.Assignment) error {
@@ -23,7 +23,7 @@ func (r *byEpoch) Pull(_ context.Context, a holder.Assignment) error {
 }
 
 func (r *byEpoch) Drop(ctx context.Context, c holder.Copy) error {
-	sleep.For(ctx, time.Second)
+	sleep.For(ctx, time.Minute)
 	r.copies.Delete(c)
 	return nil
 }
@@ -72,5 +72,5 @@ func returnToUnsavedCopy(t *testing.T, runners []holder.Runner) {
 	must(c.Client().Uncordon(t.Context(), string(c.ID(old)), "test"))
 
 	must(c.Client().Move(t.Context(), "a", string(c.ID(3-old)), string(c.ID(old)), "test"))
-	c.WaitFor("the return of the chain", 10*time.Second, func() bool { return c.Owner("a") == old })
+	c.WaitFor("the return of the chain", 70*time.Second, func() bool { return c.Owner("a") == old })
 }

@@ -105,6 +105,9 @@ func (s *Server) getAssignments(ctx context.Context, in *nodeRead) (*api.Assignm
 		return nil, err
 	}
 	if x.blocking {
+		if len(waitingCopies(v, id)) > 0 {
+			x.wait = min(x.wait, replacementPoll)
+		}
 		scanned := placement.Revision(x.revision)
 		v = s.await(ctx, x, v, x.revision, func(v *fsm.View) bool {
 			if scanned > v.Revision {
@@ -119,7 +122,7 @@ func (s *Server) getAssignments(ctx context.Context, in *nodeRead) (*api.Assignm
 	if v.Node(id) == nil {
 		return nil, unknownNode(id)
 	}
-	return renderTasks(v, id), nil
+	return renderTasks(externalTasks(v, id, s.now(v))), nil
 }
 
 // affects reports whether a change after a revision may have changed a node's assignments.
@@ -141,11 +144,10 @@ func affects(v *fsm.View, id placement.NodeID, since placement.Revision) bool {
 	return found || !known
 }
 
-func renderTasks(v *fsm.View, id placement.NodeID) *api.Assignments {
-	d := v.Tasks(id)
+func renderTasks(d placement.Tasks) *api.Assignments {
 	return &api.Assignments{
 		Lineage: d.Lineage, Incarnation: uint64(d.Incarnation), Revision: uint64(d.Revision), Wanted: d.WantInventory,
-		Assignments: list(withoutWaitingPulls(v, id, d.List), func(a placement.Task) api.Assignment {
+		Assignments: list(d.List, func(a placement.Task) api.Assignment {
 			return api.Assignment{
 				Chain: string(a.Chain), Epoch: uint64(a.Epoch), Phase: a.Phase.String(), Content: renderContent(a.Content),
 				Sources: list(a.Sources, renderSource),

@@ -58,7 +58,9 @@ func lastProgress(v *fsm.View, c *placement.Chain, m *placement.Move) placement.
 		node = m.From
 	}
 	since := m.Opened
-	if h := c.Holder(node); h != nil {
+	// While a copy waits for a discard, each inventory resets its holder's Since. That is no progress.
+	isReplacing := m.Phase == placement.MovePulling && len(v.ReplacedCopies(node, c.ID)) > 0
+	if h := c.Holder(node); h != nil && !isReplacing {
 		since = max(since, h.Since)
 	}
 	if m.Deadline != placement.Never {

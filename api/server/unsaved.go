@@ -3,9 +3,11 @@ package server
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/findings"
+	"github.com/holdfast-cluster/holdfast/internal/pulls"
 	"github.com/holdfast-cluster/holdfast/placement"
 )
 
@@ -40,13 +42,53 @@ func summarizeUnsaved(v *fsm.View) (out findings.Unsaved) {
 	return out
 }
 
-// withoutWaitingPulls removes the pulls that cannot end before the node has deleted an unsaved copy. A runner that
-// does one task per chain at a time could otherwise repeat the pull for ever, and never get to the discard.
-func withoutWaitingPulls(v *fsm.View, node placement.NodeID, tasks []placement.Task) []placement.Task {
-	isDiscarded := func(x fsm.UnlistedCopy) bool { return x.Verdict == fsm.CopyDiscard }
-	return slices.DeleteFunc(tasks, func(t placement.Task) bool {
-		return t.Phase == placement.Pulling && slices.ContainsFunc(v.ReplacedCopies(node, t.Chain), isDiscarded)
+// replacementPoll limits a poll for assignments while a copy waits on the node. The next step depends on the time,
+// and a runner that was still busy with the chain may have skipped the last answer.
+const replacementPoll = time.Second
+
+// waitingCopies returns the holders on a node whose copies are complete, but do not count yet because they replace
+// unsaved ones. The state records each as an unlisted copy with the holder's epoch.
+func waitingCopies(v *fsm.View, node placement.NodeID) map[placement.ChainID]*placement.Holder {
+	waiting := map[placement.ChainID]*placement.Holder{}
+	v.UnlistedCopies(node, func(x fsm.UnlistedCopy) bool {
+		if c := v.Chain(x.Chain); c != nil && x.Verdict == fsm.CopyWait && !x.Unadopted() {
+			if h := c.Holder(node); h != nil && h.Phase == placement.Pulling && h.Epoch == x.Epoch {
+				waiting[c.ID] = h
+			}
+		}
+		return true
 	})
+	return waiting
+}
+
+// externalTasks returns the tasks of a node for an external runner.
+//
+// A waiting copy is shown as ready. If it were still a pull, a runner could copy it again, over the writes of its new
+// owner, or repeat the pull and never get to the discard. An adoption is omitted until the old copy is gone, because
+// the runner could adopt that one.
+func externalTasks(v *fsm.View, node placement.NodeID, now placement.Time) placement.Tasks {
+	isDiscarding := func(t placement.Task) bool {
+		isDiscarded := func(x fsm.UnlistedCopy) bool { return x.Verdict == fsm.CopyDiscard }
+		return slices.ContainsFunc(v.ReplacedCopies(node, t.Chain), isDiscarded)
+	}
+	tasks, waiting := v.Tasks(node), waitingCopies(v, node)
+	tasks.List = slices.DeleteFunc(tasks.List, func(t placement.Task) bool { return t.Adopt && isDiscarding(t) })
+	for i := range tasks.List {
+		t := &tasks.List[i]
+		h := waiting[t.Chain]
+		if h == nil {
+			continue
+		}
+		t.Phase, t.Sources, t.Adopt = placement.Ready, nil, false
+		switch {
+		case now.Sub(h.Since) < pulls.AnswerWait:
+		case isDiscarding(*t):
+			tasks.WantInventory = true // the runner may have deleted the old copy without saying so
+		default:
+			t.Phase = placement.Pulling // the runner sends no inventory, so a second report must do
+		}
+	}
+	return tasks
 }
 
 // unsavedCopyInTheWay returns a node that takes new copies, but keeps an unsaved one of the chain, or "". That copy

@@ -63,9 +63,8 @@ def report(state, copies, inventory=False):
 
 def ready(path, hashed):
     """Describes a copy on disk. It has a hash if the shard's content has one."""
-    data = path.read_bytes()
-    sha256 = hashlib.sha256(data).hexdigest() if hashed else None
-    return {"phase": "ready", "size_bytes": len(data), "sha256": sha256}
+    sha256 = hashlib.sha256(path.read_bytes()).hexdigest() if hashed else None
+    return {"phase": "ready", "size_bytes": path.stat().st_size, "sha256": sha256}
 
 
 def inventory(state):
@@ -133,8 +132,7 @@ def main():
     pool, known, revision = concurrent.futures.ThreadPoolExecutor(4), None, 0
     while True:
         try:  # ask at least every 30 s, even during long work, or the node counts as sick
-            wait = "1s" if busy else "10s"  # a busy shard may have its next task already
-            state = call(f"/assignments?revision={revision}&wait={wait}")
+            state = call(f"/assignments?revision={revision}&wait=10s")
             if state["incarnation"] != known or state["inventory_wanted"]:
                 report(state, list(inventory(state)), inventory=True)
         except errors as error:

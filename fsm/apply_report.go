@@ -97,7 +97,7 @@ func (t *tx) applyReportItem(b *placement.Report, item *placement.ReportItem) {
 		}
 		return
 	case item.Phase == placement.ReportReady && h.Phase == placement.Pulling && item.SHA256 == c.SHA256():
-		if !t.finishPull(c, h, item.SizeBytes) {
+		if !t.finishPull(b, c, h, item.SizeBytes) {
 			return
 		}
 		t.markReady(c, node, item.SizeBytes)

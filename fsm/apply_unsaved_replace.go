@@ -41,10 +41,11 @@ func (t *tx) copiesReplacedBy(c *placement.Chain, h *placement.Holder) []Unliste
 
 // finishPull handles a report that the pulling copy h is complete, and reports whether the copy counts now. c must be
 // a writable clone.
-func (t *tx) finishPull(c *placement.Chain, h *placement.Holder, size int64) bool {
+func (t *tx) finishPull(b *placement.Report, c *placement.Chain, h *placement.Holder, size int64) bool {
 	isAlone := len(t.copiesReplacedBy(c, h)) == 0
 	if t.isWaitingCopy(c, h) {
-		ignoresRequest := !t.unlisted.isDiscarding(h.Node, c.ID) && t.now.Sub(h.Since) >= pulls.AnswerWait
+		hasSeenRequest := b.Revision >= c.Revision && !t.unlisted.isDiscarding(h.Node, c.ID)
+		ignoresRequest := hasSeenRequest && t.now.Sub(h.Since) >= pulls.AnswerWait
 		return isAlone || ignoresRequest // such a runner would never send the inventory
 	}
 	t.onPullDone(c, h, size)
@@ -89,6 +90,9 @@ func (t *tx) makeCopyWait(c *placement.Chain, h *placement.Holder, size int64) {
 	if m := moveTo(c, h.Node, h.Epoch); m != nil {
 		m.BytesDone, m.BytesTotal = size, size
 		m.Deadline = t.now.Add(t.config.MoveDeadline)
+		if m.Mode == placement.PlaceFirst {
+			m.Unbudgeted = true // nothing is left to copy, and no victim is gone yet
+		}
 	}
 	t.noteChange(Change{Revision: t.nextRevision(), Kind: ChangeNode, ID: string(h.Node)})
 	t.putChain(c.Clone())
@@ -112,6 +116,22 @@ func (s UnlistedCopy) isWaitingFor(c *placement.Chain, level int) bool {
 // awaitsInventory reports whether s is a waiting copy whose next step is an inventory of its node.
 func (v *View) awaitsInventory(s UnlistedCopy) bool {
 	return s.isWaitingFor(v.Chain(s.Chain), v.FeatureLevel) && !v.unlisted.isDiscarding(s.Node, s.Chain)
+}
+
+// discardBeforeAdoption discards the node's unsaved copies of a chain if the chain adopts a newer copy there. That is
+// the complete copy of a move that was called off. An external runner could not tell which of the two to adopt.
+func (t *tx) discardBeforeAdoption(node placement.NodeID, id placement.ChainID) {
+	if t.level < feature.GiveWay {
+		return
+	}
+	copies := t.unlisted.onNode(node, id) // the oldest first
+	isAdopted := func(x UnlistedCopy) bool { return x.Verdict == CopyAdopt && !x.isForeignOrDoubted() }
+	for _, x := range copies[:max(slices.IndexFunc(copies, isAdopted), 0)] {
+		if x.isExpiring() {
+			x.GivesWay = true
+			t.discardCopy(x)
+		}
+	}
 }
 
 // endDiscardBackoff lets a chain adopt the node's complete copy, after a drop there. If the move has timed out

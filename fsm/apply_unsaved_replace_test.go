@@ -254,3 +254,45 @@ func TestS38OtherDropKeepsBackoff(t *testing.T) {
 		t.Error("the back-off has ended")
 	}
 }
+
+// A complete copy uses no move budget while it waits, so that a slow or failing discard delays no other chain.
+func TestS38WaitingCopyUsesNoBudget(t *testing.T) {
+	r, _, fresh := replacing(t, EndingInterrupted)
+	if !Booked(&r.is("x").Moves[0]) {
+		t.Fatal("the pull uses no budget")
+	}
+	r.report("a", false, fresh)
+	if Booked(&r.is("x").Moves[0]) {
+		t.Error("the complete copy still uses the budget")
+	}
+}
+
+// A runner that polls rarely may repeat a report, with a new size, before it has seen the request for an inventory.
+func TestS38RequestIsNotSeenYet(t *testing.T) {
+	r, old, fresh := replacing(t, EndingInterrupted)
+	v := r.m.View()
+	r.report("a", false, fresh)
+	r.pass(pulls.AnswerWait)
+	r.do(&Report{
+		Node: "a", Lineage: v.Lineage, Incarnation: v.Node("a").Incarnation, Revision: v.Revision,
+		Items: []placement.ReportItem{fresh},
+	})
+	r.replacement(old, false, placement.Pulling)
+}
+
+// A chain adopts the new copy after its move was called off. The old one is discarded then, because an external
+// runner is not told which to adopt. Without a new copy beside it, the old one stays.
+func TestS38AdoptionDiscardsReplacedCopy(t *testing.T) {
+	for _, ending := range []Ending{EndingInterrupted, EndingAborted} {
+		r, old, fresh := replacing(t, ending)
+		r.do(r.callOff("x", "a"))
+		r.inventory("a", old)
+		r.keeps(true)
+
+		r.inventory("a", fresh, old)
+		r.replacement(old, true, placement.Pulling)
+		if v := r.m.View(); !v.Adopts("a", "x") || len(v.ReplacedCopies("a", "x")) != 1 {
+			t.Errorf("%s: want an adoption that waits for the old copy: %+v", ending, v.Tasks("a"))
+		}
+	}
+}

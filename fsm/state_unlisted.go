@@ -213,6 +213,7 @@ func (t *tx) reconcileUnlisted(b *placement.Report, held []placement.ReportItem,
 	}
 	slices.Sort(chains)
 	for _, id := range slices.Compact(chains) {
+		t.discardBeforeAdoption(b.Node, id)
 		t.adoptReportedCopies(id)
 		t.updateForeignNodes(id)
 	}

@@ -112,8 +112,8 @@ func (t *tx) extendQueuedDeadlines(c *placement.Chain, running *placement.Move) 
 }
 
 // isQueuedBehind reports whether the chain's pull is waiting for a running move to the same node. That is
-// so if the pull has not begun, if only a discard is left to do, or if the running move is more urgent. Any other
-// pull without progress is stuck.
+// so if the pull has not begun, if it is complete but waits to replace an unsaved copy, or if the running move is
+// more urgent. Any other pull without progress is stuck.
 func (t *tx) isQueuedBehind(c *placement.Chain, running *placement.Move) bool {
 	h, v := c.Holder(running.To), t.liveView()
 	if h == nil || c.Spec.Acks != nil || c.AwaitsContent || v.LiveCount(c) == 0 {

@@ -16,7 +16,7 @@ import (
 // A runner that overwrites the old copy may ignore that order, or even take it for one to delete the new copy.
 
 // ReplacedCopies returns the unsaved copies of a chain that a new copy on the node replaces. The new copy counts
-// only once the node has reported them as dropped (docs/internals/rules.md#s38).
+// only once they are gone (docs/internals/rules.md#s38).
 func (v *View) ReplacedCopies(node placement.NodeID, chain placement.ChainID) []UnlistedCopy {
 	return v.unlisted.replacedOn(node, chain)
 }

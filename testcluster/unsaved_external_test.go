@@ -212,9 +212,9 @@ func TestSourceDiesBeforeDiscard(t *testing.T) {
 					return err == nil
 				})
 				discarded := time.Now().Add(deadline + late)
-				time.Sleep(10 * time.Second)
+				time.Sleep(10 * time.Second) // simulated time, in which the new copy becomes complete
 				c.Kill(source)
-				time.Sleep(80 * time.Second)
+				time.Sleep(80 * time.Second) // a move counts as stuck after a minute
 				if status, err := c.Client().Status(t.Context()); err != nil || len(status.StuckMoves) != 1 {
 					t.Errorf("want one stuck move: %+v, %v", status, err)
 				}

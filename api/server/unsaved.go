@@ -79,7 +79,9 @@ func externalTasks(v *fsm.View, node placement.NodeID, now placement.Time) place
 		if h == nil {
 			continue
 		}
-		t.Phase, t.Sources, t.Adopt = placement.Ready, nil, false
+		t.Phase = placement.Ready
+		t.Sources = nil
+		t.Adopt = false
 		switch {
 		case now.Sub(h.Since) < pulls.AnswerWait:
 		case isDiscarding(*t):

@@ -25,6 +25,7 @@ func (s *state) expire() {
 		s.nextRevision()
 	}
 	if second := s.now / placement.Time(time.Second); second != s.lastSweep {
+		s.noteOverdueAnswers(s.lastSweep, second)
 		s.lastSweep = second
 		s.sweepExpired()
 	}

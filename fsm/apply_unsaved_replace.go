@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"slices"
+	"time"
 
 	"github.com/holdfast-cluster/holdfast/internal/feature"
 	"github.com/holdfast-cluster/holdfast/internal/pulls"
@@ -14,6 +15,8 @@ import (
 //
 // So the complete copy waits for an inventory that lists it alone. Only a node that lists both copies gets a discard.
 // A runner that overwrites the old copy may ignore that order, or even take it for one to delete the new copy.
+//
+// No inventory is needed if the report of the new copy also calls the old one ready or lost, as package holder does.
 
 // ReplacedCopies returns the unsaved copies of a chain that a new copy on the node replaces. The new copy counts
 // only once they are gone (docs/internals/rules.md#s38).
@@ -42,7 +45,9 @@ func (t *tx) copiesReplacedBy(c *placement.Chain, h *placement.Holder) []Unliste
 // finishPull handles a report that the pulling copy h is complete, and reports whether the copy counts now. c must be
 // a writable clone.
 func (t *tx) finishPull(b *placement.Report, c *placement.Chain, h *placement.Holder, size int64) bool {
-	isAlone := len(t.copiesReplacedBy(c, h)) == 0
+	isLost := func(x UnlistedCopy) bool { return x.isReportedAs(b, placement.ReportLost) }
+	replaced := slices.DeleteFunc(t.copiesReplacedBy(c, h), isLost)
+	isAlone := len(replaced) == 0
 	if t.isWaitingCopy(c, h) {
 		hasSeenRequest := b.Revision >= c.Revision && !t.unlisted.isDiscarding(h.Node, c.ID)
 		ignoresRequest := hasSeenRequest && t.now.Sub(h.Since) >= pulls.AnswerWait
@@ -52,9 +57,21 @@ func (t *tx) finishPull(b *placement.Report, c *placement.Chain, h *placement.Ho
 	if isAlone {
 		return true
 	}
+	for _, x := range replaced {
+		if x.isReportedAs(b, placement.ReportReady) {
+			t.discardCopy(x)
+		}
+	}
 	t.makeCopyWait(c, h, size)
 	t.ignoreInventoriesBefore(h.Node, t.rev) // an older one would erase the record of the waiting copy
 	return false
+}
+
+// isReportedAs reports whether b has an item about s with the given phase.
+func (s UnlistedCopy) isReportedAs(b *placement.Report, phase placement.ReportPhase) bool {
+	return slices.ContainsFunc(b.Items, func(item placement.ReportItem) bool {
+		return item.Chain == s.Chain && item.Epoch == s.Epoch && item.Phase == phase
+	})
 }
 
 // awaitReplacedCopies handles an inventory that lists the pulling copy h. If it also lists a copy that h replaces, that
@@ -99,9 +116,9 @@ func (t *tx) makeCopyWait(c *placement.Chain, h *placement.Holder, size int64) {
 }
 
 // isWaitingCopy reports whether h is complete, but still pulling because of [tx.makeCopyWait].
-func (t *tx) isWaitingCopy(c *placement.Chain, h *placement.Holder) bool {
-	x, found := t.unlisted.get(UnlistedCopy{Node: h.Node, Chain: c.ID, Epoch: h.Epoch, SHA256: c.SHA256()})
-	return found && x.isWaitingFor(c, t.level)
+func (s *state) isWaitingCopy(c *placement.Chain, h *placement.Holder) bool {
+	x, found := s.unlisted.get(UnlistedCopy{Node: h.Node, Chain: c.ID, Epoch: h.Epoch, SHA256: c.SHA256()})
+	return found && x.isWaitingFor(c, s.level)
 }
 
 // isWaitingFor reports whether s is the record that [tx.makeCopyWait] has made for a holder of c, which may be nil.
@@ -116,6 +133,21 @@ func (s UnlistedCopy) isWaitingFor(c *placement.Chain, level int) bool {
 // awaitsInventory reports whether s is a waiting copy whose next step is an inventory of its node.
 func (v *View) awaitsInventory(s UnlistedCopy) bool {
 	return s.isWaitingFor(v.Chain(s.Chain), v.FeatureLevel) && !v.unlisted.isDiscarding(s.Node, s.Chain)
+}
+
+// noteOverdueAnswers gives a node a new revision if its answer about a waiting copy has become overdue between two
+// seconds of cluster time. An external runner is then asked in another way, but may skip a revision that it has seen.
+func (s *state) noteOverdueAnswers(fromSecond, untilSecond placement.Time) {
+	s.moveDeadlines.Scan(func(d moveDeadline) bool {
+		c := s.chain(d.chain)
+		if h := c.Holder(d.node); h != nil && s.isWaitingCopy(c, h) {
+			second := h.Since.Add(pulls.AnswerWait) / placement.Time(time.Second)
+			if fromSecond <= second && second < untilSecond {
+				s.noteChange(Change{Revision: s.nextRevision(), Kind: ChangeNode, ID: string(d.node)})
+			}
+		}
+		return true
+	})
 }
 
 // discardBeforeAdoption discards the node's unsaved copies of a chain if the chain adopts a newer copy there. That is

@@ -296,3 +296,98 @@ func TestS38AdoptionDiscardsReplacedCopy(t *testing.T) {
 		}
 	}
 }
+
+// No inventory is needed if the report of a complete copy also tells of the old one.
+func TestS38OneReportTellsOfBothCopies(t *testing.T) {
+	as := func(item placement.ReportItem, phase placement.ReportPhase) placement.ReportItem {
+		item.Phase = phase
+		return item
+	}
+	t.Run("side by side", func(t *testing.T) {
+		r, old, fresh := replacing(t, EndingInterrupted)
+		r.report("a", false, old, fresh)
+		r.replacement(old, true, placement.Pulling)
+		r.wantsInventory(false)
+		r.report("a", false, as(old, placement.ReportDropped), fresh)
+		r.replacement(old, false, placement.Ready)
+		r.wantsInventory(false)
+	})
+	t.Run("in place", func(t *testing.T) {
+		r, old, fresh := replacing(t, EndingInterrupted)
+		r.report("a", false, as(old, placement.ReportLost), fresh)
+		r.replacement(old, false, placement.Ready)
+		if r.m.View().HasUnlisted("a", "x") {
+			t.Error("the replaced copy is still listed")
+		}
+	})
+	t.Run("the new copy has failed", func(t *testing.T) {
+		r, old, fresh := replacing(t, EndingInterrupted)
+		r.report("a", false, old, as(fresh, placement.ReportFailed))
+		r.keeps(true)
+	})
+	t.Run("of other copies", func(t *testing.T) {
+		for _, phase := range []placement.ReportPhase{placement.ReportReady, placement.ReportLost} {
+			r, old, fresh := replacing(t, EndingInterrupted)
+			otherChain := placement.ReportItem{Chain: "y", Epoch: old.Epoch, Phase: phase}
+			otherEpoch := placement.ReportItem{Chain: "x", Epoch: fresh.Epoch + 1, Phase: phase}
+			r.report("a", false, otherChain, otherEpoch, fresh)
+			r.replacement(old, false, placement.Pulling)
+			r.wantsInventory(true)
+		}
+	})
+}
+
+// The revision changes once when the answer about a waiting copy is overdue, but not for a pull that takes as long.
+func TestS38OverdueAnswerIsNews(t *testing.T) {
+	for complete, want := range map[bool]placement.Revision{true: 1, false: 0} {
+		r, _, fresh := replacing(t, EndingInterrupted)
+		if complete {
+			r.report("a", false, fresh)
+		}
+		before, due := r.m.View().Revision, r.now.Add(pulls.AnswerWait)
+		for range 50 {
+			r.pass(300 * time.Millisecond)
+			if r.now < due && r.m.View().Revision != before {
+				t.Fatalf("the revision has changed %v early", due.Sub(r.now))
+			}
+		}
+		if got := r.m.View().Revision - before; got != want {
+			t.Errorf("the copy is complete: %t; %d new revisions, want %d", complete, got, want)
+		}
+	}
+}
+
+// An evict-first move has lost its victim, so it keeps its budget until the new copy counts.
+func TestS38WaitingEvictionKeepsBudget(t *testing.T) {
+	r := leaving(t, "a", "b", "c")
+	r.releases(EndingInterrupted)
+	r.ready("x", "b")
+	r.do(NewPutChain("x", placement.Spec{Desired: 2, Owned: true}))
+	r.do(r.assign("x", "c"))
+	r.ready("x", "c")
+	r.pass(time.Hour) // the cooldown ends
+	r.do(r.evict(placement.CauseBalance, "x", "c", "a"))
+	r.report("c", false, placement.ReportItem{Chain: "x", Epoch: r.holder("x", "c").Epoch, Phase: placement.ReportDropped})
+	target := r.assign("x", "a")
+	target.Decision.Move = r.is("x").Moves[0].ID
+	r.do(target)
+	r.ready("x", "a")
+	if m := &r.is("x").Moves[0]; m.Phase != placement.MovePulling || !Booked(m) {
+		t.Errorf("want a move that waits, and uses the budget: %+v", m)
+	}
+}
+
+// A restore or recovery ends the move of a waiting copy. Neither copy counts then, and both stay as orphans.
+func TestS38RestoreWhileCopyWaits(t *testing.T) {
+	for _, recovers := range []bool{false, true} {
+		r, old, fresh := replacing(t, EndingInterrupted)
+		r.report("a", false, fresh)
+		r.restores(r.bytes(), recovers)
+		r.inventory("b")
+		r.inventory("a", old, fresh)
+		r.wants("x", "b:ready")
+		if v := r.m.View(); v.OrphanCount() != 2 || len(v.Tasks("a").Discard) != 0 {
+			t.Errorf("want two orphans and no discard: %+v", v.unlisted.all())
+		}
+	}
+}

@@ -114,8 +114,31 @@ func (r *run) unacknowledged(c *chain) []placement.ReportItem {
 			items = append(items, item)
 		}
 	}
+	if len(items) > 0 && !r.tasks.EmptyReady {
+		items = c.withReplacement(items)
+	}
 	if c.retry != nil && c.retry.failed != nil {
 		items = append(items, *c.retry.failed)
+	}
+	return items
+}
+
+// withReplacement completes the items about a chain whose new copy is finished, but does not count yet. It may replace
+// an unsaved copy, and must then wait until that is gone (docs/internals/rules.md#s38). The state needs no inventory
+// for that if one report tells it about both.
+func (c *chain) withReplacement(items []placement.ReportItem) []placement.ReportItem {
+	if c.task == nil || c.task.Phase != placement.Pulling {
+		return items
+	}
+	fresh := current(*c.task, c.copies)
+	if fresh == nil || fresh.foreign() {
+		return items
+	}
+	for _, x := range c.copies {
+		isUnsaved := x.SHA256 == "" && x.named(c.keep)
+		if item := itemOf(x, placement.ReportReady); (x == *fresh || isUnsaved) && !slices.Contains(items, item) {
+			items = append(items, item)
+		}
 	}
 	return items
 }

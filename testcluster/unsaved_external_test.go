@@ -181,6 +181,12 @@ func TestExternalRunnerReplacesUnsavedCopy(t *testing.T) {
 		"slow":               {habits{discardTime: time.Minute}, 62 * time.Second},
 		"tidies":             {habits{tidies: true, ignoresDiscard: true}, 7 * time.Second},
 		"no inventories":     {habits{inPlace: true, ignoresDiscard: true, oneInventory: true}, 7 * time.Second},
+
+		"busy, needs news":   {habits{skipsOnePoll: true, skipsUnchanged: true}, 7 * time.Second},
+		"tidies, needs news": {habits{tidies: true, ignoresDiscard: true, skipsUnchanged: true}, 7 * time.Second},
+		"no inventories, needs news": {
+			habits{inPlace: true, ignoresDiscard: true, oneInventory: true, skipsUnchanged: true}, 7 * time.Second,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -11,11 +11,15 @@ import (
 	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/holder"
 	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
+	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/testcluster"
 )
 
-// byEpoch is a runner that keeps the copies of a chain side by side, and needs a minute to delete one.
-type byEpoch struct{ copies sync.Map }
+// byEpoch is a runner that keeps the copies of a chain side by side.
+type byEpoch struct {
+	copies   sync.Map
+	dropTime time.Duration
+}
 
 func (r *byEpoch) Pull(_ context.Context, a holder.Assignment) error {
 	r.copies.Store(holder.Copy{Chain: a.Chain, Epoch: a.Epoch}, true)
@@ -23,7 +27,7 @@ func (r *byEpoch) Pull(_ context.Context, a holder.Assignment) error {
 }
 
 func (r *byEpoch) Drop(ctx context.Context, c holder.Copy) error {
-	sleep.For(ctx, time.Minute)
+	sleep.For(ctx, r.dropTime)
 	r.copies.Delete(c)
 	return nil
 }
@@ -35,24 +39,49 @@ func (r *byEpoch) Held(context.Context) (held []holder.Copy, _ error) {
 	return held, nil
 }
 
-// S38: when a chain returns to the node with its unsaved copy, the owner finds only the new copy there.
+// largeDisk is a runner that lists its only chain at once, but needs 20 s to list the whole disk.
+type largeDisk struct{ holder.Runner }
+
+func (r largeDisk) Held(ctx context.Context) ([]holder.Copy, error) {
+	held, _ := r.Runner.Held(ctx)
+	return held, sleep.For(ctx, 20*time.Second)
+}
+
+func (r largeDisk) HeldOf(ctx context.Context, _ placement.ChainID) ([]holder.Copy, error) {
+	return r.Runner.Held(ctx)
+}
+
+// S38: when a chain returns to the node with its unsaved copy, the owner finds only the new copy there. It waits for
+// the drop of the old one, but not for a listing of the whole disk.
 func TestOwnerDoesNotFindReplacedCopy(t *testing.T) {
 	t.Parallel()
-	for name, runners := range map[string][]holder.Runner{
-		"side by side": {nil, new(byEpoch), new(byEpoch)},
-		"in place":     {nil, new(inPlace), new(inPlace)},
+	for name, c := range map[string]struct {
+		runner func() holder.Runner
+		limit  time.Duration
+	}{
+		"side by side":             {func() holder.Runner { return new(byEpoch) }, 2 * time.Second},
+		"side by side, slow drop":  {func() holder.Runner { return &byEpoch{dropTime: time.Minute} }, 62 * time.Second},
+		"side by side, large disk": {func() holder.Runner { return largeDisk{new(byEpoch)} }, 2 * time.Second},
+		"in place":                 {func() holder.Runner { return new(inPlace) }, 2 * time.Second},
+		"in place, large disk":     {func() holder.Runner { return largeDisk{new(inPlace)} }, 2 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { returnToUnsavedCopy(t, runners) })
+			synctest.Test(t, func(t *testing.T) {
+				returnToUnsavedCopy(t, []holder.Runner{nil, c.runner(), c.runner()}, c.limit)
+			})
 		})
 	}
 }
 
-func returnToUnsavedCopy(t *testing.T, runners []holder.Runner) {
+func returnToUnsavedCopy(t *testing.T, runners []holder.Runner, limit time.Duration) {
 	c := testcluster.Start(t, testcluster.Options{Nodes: 2, Config: func(i int, cfg *agent.Config) {
 		cfg.Runner = runners[i]
 		cfg.Own = func(ctx context.Context, o holder.Ownership) error {
-			if held, _ := runners[i].Held(ctx); len(held) != 1 {
+			disk := runners[i]
+			if large, ok := disk.(largeDisk); ok {
+				disk = large.Runner
+			}
+			if held, _ := disk.Held(ctx); len(held) != 1 {
 				t.Errorf("the owner on node %d finds the copies %v", i, held)
 			}
 			obey(ctx, o)
@@ -72,5 +101,5 @@ func returnToUnsavedCopy(t *testing.T, runners []holder.Runner) {
 	must(c.Client().Uncordon(t.Context(), string(c.ID(old)), "test"))
 
 	must(c.Client().Move(t.Context(), "a", string(c.ID(3-old)), string(c.ID(old)), "test"))
-	c.WaitFor("the return of the chain", 70*time.Second, func() bool { return c.Owner("a") == old })
+	c.WaitFor("the return of the chain", limit, func() bool { return c.Owner("a") == old })
 }

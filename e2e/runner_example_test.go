@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -170,6 +171,35 @@ func TestRunnerExampleAfterCrash(t *testing.T) {
 	})
 	if got := read(t, service[number[crashed]]); got != data || len(files(crashed)) != 1 {
 		t.Errorf("node %s has %v and serves %q, want one file with %q", crashed, files(crashed), got, data)
+	}
+}
+
+// TestRunnerExampleServesNewestCopy: a pull that was called off can leave a file, which stays until the next inventory.
+// The example does not take that for the copy that it has made since.
+func TestRunnerExampleServesNewestCopy(t *testing.T) {
+	t.Parallel()
+	python, err := exec.LookPath("python3")
+	if err != nil {
+		t.Skip("no python3 on this machine")
+	}
+	m := prepare(t, t.TempDir(), 1)
+	folder, service := t.TempDir(), m.node(2)
+	for _, epoch := range []string{"7", "8", "9", "10", "11", "50", "100", "12", "13", "20", "98", "99"} {
+		if err := os.WriteFile(filepath.Join(folder, "room@"+epoch), []byte(epoch), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	cmd := exec.Command(python, runnerExample, "n1", "http://"+m.http(1), folder, service) // it serves without its agent
+	procs.Start(t, procs.Spec{Cmd: cmd})
+	m.eventually(time.Minute, "the example listens", func() error {
+		conn, err := net.Dial("tcp", service)
+		if err != nil {
+			return err
+		}
+		return conn.Close()
+	})
+	if got := read(t, service); got != "100" {
+		t.Errorf("the example serves the copy of epoch %s, want 100", got)
 	}
 }
 

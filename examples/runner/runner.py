@@ -19,10 +19,12 @@ busy = set()  # shards that a thread is working on
 
 
 def held(shard="*"):
-    """Lists the copies on disk as (shard, epoch, path). Their files are named SHARD@EPOCH."""
+    """Lists the copies as (shard, epoch, path), the newest first. Files are named SHARD@EPOCH."""
+    copies = []
     for path in folder.glob(f"{shard}@*[0-9]"):
         name, epoch = path.name.split("@")
-        yield name, int(epoch), path
+        copies.append((name, int(epoch), path))
+    return sorted(copies, reverse=True)
 
 
 class Service(http.server.BaseHTTPRequestHandler):

@@ -45,22 +45,24 @@ func (t *tx) copiesReplacedBy(c *placement.Chain, h *placement.Holder) []Unliste
 // finishPull handles a report that the pulling copy h is complete, and reports whether the copy counts now. c must be
 // a writable clone.
 func (t *tx) finishPull(b *placement.Report, c *placement.Chain, h *placement.Holder, size int64) bool {
-	isLost := func(x UnlistedCopy) bool { return x.isReportedAs(b, placement.ReportLost) }
-	replaced := slices.DeleteFunc(t.copiesReplacedBy(c, h), isLost)
-	isAlone := len(replaced) == 0
-	if t.isWaitingCopy(c, h) {
-		hasSeenRequest := b.Revision >= c.Revision && !t.unlisted.isDiscarding(h.Node, c.ID)
-		ignoresRequest := hasSeenRequest && t.now.Sub(h.Since) >= pulls.AnswerWait
-		return isAlone || ignoresRequest // such a runner would never send the inventory
+	isAlone, isNewlyDiscarded := true, false
+	for _, x := range t.copiesReplacedBy(c, h) {
+		isAlone = isAlone && x.isReportedAs(b, placement.ReportLost)
+		if x.Verdict != CopyDiscard && x.isReportedAs(b, placement.ReportReady) {
+			t.discardCopy(x)
+			isNewlyDiscarded = true
+		}
 	}
-	t.onPullDone(c, h, size)
+	wasWaiting := t.isWaitingCopy(c, h)
+	if !wasWaiting {
+		t.onPullDone(c, h, size)
+	}
 	if isAlone {
 		return true
 	}
-	for _, x := range replaced {
-		if x.isReportedAs(b, placement.ReportReady) {
-			t.discardCopy(x)
-		}
+	if wasWaiting && !isNewlyDiscarded {
+		hasSeenRequest := b.Revision >= c.Revision && !t.unlisted.isDiscarding(h.Node, c.ID)
+		return hasSeenRequest && t.now.Sub(h.Since) >= pulls.AnswerWait // such a runner would never send the inventory
 	}
 	t.makeCopyWait(c, h, size)
 	t.ignoreInventoriesBefore(h.Node, t.rev) // an older one would erase the record of the waiting copy

@@ -320,6 +320,21 @@ func TestS38OneReportTellsOfBothCopies(t *testing.T) {
 			t.Error("the replaced copy is still listed")
 		}
 	})
+	t.Run("sizes before a slow inventory", func(t *testing.T) {
+		r, old, fresh := replacing(t, EndingInterrupted)
+		r.report("a", false, fresh)
+		r.pass(pulls.AnswerWait)
+		r.report("a", false, old, fresh)
+		r.replacement(old, true, placement.Pulling)
+
+		deadline := r.is("x").Moves[0].Deadline
+		r.pass(time.Minute)
+		r.report("a", false, old, fresh)
+		r.replacement(old, true, placement.Pulling)
+		if got := r.is("x").Moves[0].Deadline; got != deadline {
+			t.Errorf("a repeated report has moved the deadline from %v to %v", deadline, got)
+		}
+	})
 	t.Run("the new copy has failed", func(t *testing.T) {
 		r, old, fresh := replacing(t, EndingInterrupted)
 		r.report("a", false, old, as(fresh, placement.ReportFailed))
@@ -339,7 +354,7 @@ func TestS38OneReportTellsOfBothCopies(t *testing.T) {
 
 // The revision changes once when the answer about a waiting copy is overdue, but not for a pull that takes as long.
 func TestS38OverdueAnswerIsNews(t *testing.T) {
-	for complete, want := range map[bool]placement.Revision{true: 1, false: 0} {
+	for complete, want := range map[bool]int{true: 1, false: 0} {
 		r, _, fresh := replacing(t, EndingInterrupted)
 		if complete {
 			r.report("a", false, fresh)
@@ -351,8 +366,13 @@ func TestS38OverdueAnswerIsNews(t *testing.T) {
 				t.Fatalf("the revision has changed %v early", due.Sub(r.now))
 			}
 		}
-		if got := r.m.View().Revision - before; got != want {
-			t.Errorf("the copy is complete: %t; %d new revisions, want %d", complete, got, want)
+		var got []Change
+		r.m.View().ChangedSince(before, func(c Change) bool {
+			got = append(got, c)
+			return true
+		})
+		if len(got) != want || (want > 0 && got[0].ID != "a") {
+			t.Errorf("the copy is complete: %t; the changes are %+v, want %d of node a", complete, got, want)
 		}
 	}
 }

@@ -123,9 +123,9 @@ func (r *run) unacknowledged(c *chain) []placement.ReportItem {
 	return items
 }
 
-// withReplacement completes the items about a chain whose new copy is finished, but does not count yet. It may replace
-// an unsaved copy, and must then wait until that is gone (docs/internals/rules.md#s38). The state needs no inventory
-// for that if one report tells it about both.
+// withReplacement completes the items about a chain whose new copy is finished, but does not count yet. That copy
+// may replace an unsaved one, and must then wait until the old one is gone (docs/internals/rules.md#s38). The state
+// needs no inventory for that if one report tells it about both.
 func (c *chain) withReplacement(items []placement.ReportItem) []placement.ReportItem {
 	if c.task == nil || c.task.Phase != placement.Pulling {
 		return items

@@ -2,6 +2,8 @@ package testcluster_test
 
 import (
 	"context"
+	"fmt"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -200,7 +202,7 @@ func TestExternalRunnerReplacesUnsavedCopy(t *testing.T) {
 }
 
 // S38: the only source dies while a new copy waits for a discard, and the move times out. The status shows the move
-// as stuck. The chain runs again as soon as the old copy is gone, during the back-off or after it.
+// as stuck, and why. The chain runs again as soon as the old copy is gone, during the back-off or after it.
 func TestSourceDiesBeforeDiscard(t *testing.T) {
 	t.Parallel()
 	const deadline = 2 * time.Minute
@@ -221,8 +223,13 @@ func TestSourceDiesBeforeDiscard(t *testing.T) {
 				time.Sleep(10 * time.Second) // simulated time, in which the new copy becomes complete
 				c.Kill(source)
 				time.Sleep(80 * time.Second) // a move counts as stuck after a minute
-				if status, err := c.Client().Status(t.Context()); err != nil || len(status.StuckMoves) != 1 {
-					t.Errorf("want one stuck move: %+v, %v", status, err)
+				status, err := c.Client().Status(t.Context())
+				if err != nil || len(status.StuckMoves) != 1 {
+					t.Fatalf("want one stuck move: %+v, %v", status, err)
+				}
+				cause := string(c.ID(target)) + " to delete its old copy"
+				if !strings.Contains(fmt.Sprint(status.Findings), cause) {
+					t.Errorf("no finding says %q: %+v", cause, status.Findings)
 				}
 				c.WaitFor("an owner", time.Until(discarded)+25*time.Second, func() bool { return c.Owner("a") == target })
 			})

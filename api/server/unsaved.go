@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/holdfast-cluster/holdfast/api"
 	"github.com/holdfast-cluster/holdfast/fsm"
 	"github.com/holdfast-cluster/holdfast/internal/findings"
 	"github.com/holdfast-cluster/holdfast/internal/pulls"
@@ -61,16 +62,31 @@ func waitingCopies(v *fsm.View, node placement.NodeID) map[placement.ChainID]*pl
 	return waiting
 }
 
+// discardsReplacedCopy reports whether the node has been told to delete an unsaved copy that a new one replaces.
+func discardsReplacedCopy(v *fsm.View, node placement.NodeID, chain placement.ChainID) bool {
+	isDiscarded := func(x fsm.UnlistedCopy) bool { return x.Verdict == fsm.CopyDiscard }
+	return slices.ContainsFunc(v.ReplacedCopies(node, chain), isDiscarded)
+}
+
+// replacingMoves returns the ids of the stuck moves that wait for such a discard.
+func replacingMoves(v *fsm.View, stuck []api.StuckMove) (ids []uint64) {
+	for i := range stuck {
+		m := &stuck[i]
+		node, chain := placement.NodeID(m.To), placement.ChainID(m.Chain)
+		if discardsReplacedCopy(v, node, chain) && waitingCopies(v, node)[chain] != nil {
+			ids = append(ids, m.ID)
+		}
+	}
+	return ids
+}
+
 // externalTasks returns the tasks of a node for an external runner.
 //
 // A waiting copy is shown as ready. If it were still a pull, a runner could copy it again, over the writes of its new
 // owner, or repeat the pull and never get to the discard. An adoption is omitted until the old copy is gone, because
 // the runner could adopt that one.
 func externalTasks(v *fsm.View, node placement.NodeID, now placement.Time) placement.Tasks {
-	isDiscarding := func(t placement.Task) bool {
-		isDiscarded := func(x fsm.UnlistedCopy) bool { return x.Verdict == fsm.CopyDiscard }
-		return slices.ContainsFunc(v.ReplacedCopies(node, t.Chain), isDiscarded)
-	}
+	isDiscarding := func(t placement.Task) bool { return discardsReplacedCopy(v, node, t.Chain) }
 	tasks, waiting := v.Tasks(node), waitingCopies(v, node)
 	tasks.List = slices.DeleteFunc(tasks.List, func(t placement.Task) bool { return t.Adopt && isDiscarding(t) })
 	for i := range tasks.List {

@@ -219,7 +219,12 @@ func (r *report) stuckMoves() {
 	var causes []string
 	for i := range moves[:min(len(moves), reasonsMax)] {
 		m := &moves[i]
-		causes = append(causes, fmt.Sprintf("%s to %s has been %s for %s without any.", m.Chain, m.To, m.Phase, span(time.Duration(r.now()-m.Since))))
+		age := span(time.Duration(r.now() - m.Since))
+		cause := fmt.Sprintf("%s to %s has been %s for %s without any.", m.Chain, m.To, m.Phase, age)
+		if slices.Contains(r.Replacing, m.ID) {
+			cause = fmt.Sprintf("%s has waited %s for %s to delete its old copy.", m.Chain, age, m.To)
+		}
+		causes = append(causes, cause)
 	}
 	f := r.add(api.SeverityWarning, "moves-stuck",
 		plural.Grouped(len(moves), "move makes", "moves make")+" no progress.", join(causes...),

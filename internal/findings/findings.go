@@ -26,6 +26,9 @@ type Input struct {
 	// RestoringBackup is the id of the backup with which the whole cluster is being filled; "" = none.
 	RestoringBackup string
 
+	// Replacing has the ids of the stuck moves whose targets have yet to delete an unsaved copy of the chain.
+	Replacing []uint64
+
 	Unused      Unused
 	Unsaved     Unsaved
 	Rebalancing Rebalancing

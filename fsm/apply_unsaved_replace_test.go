@@ -324,7 +324,11 @@ func TestS38OneReportTellsOfBothCopies(t *testing.T) {
 		r, old, fresh := replacing(t, EndingInterrupted)
 		r.report("a", false, fresh)
 		r.pass(pulls.AnswerWait)
+		before := r.m.View().Revision
 		r.report("a", false, old, fresh)
+		if listed := r.m.View().Node("a").Listed; listed <= before {
+			t.Errorf("an inventory of revision %d would do, but the discard came after %d", listed, before)
+		}
 		r.replacement(old, true, placement.Pulling)
 
 		deadline := r.is("x").Moves[0].Deadline

@@ -28,6 +28,7 @@ type habits struct {
 	dropsAnyEpoch  bool          // a discard deletes all copies of the chain
 	oneInventory   bool          // it ignores inventory_wanted
 	skipsOnePoll   bool          // it is still busy with the chain when it first sees a discard
+	hangsBesideOld bool          // it never finishes a pull beside an old copy
 	discardTime    time.Duration // how long a discard waits in its queue
 }
 
@@ -88,6 +89,7 @@ func (r *habitualRunner) work(a *api.Assignments) (reports []api.Report) {
 		case task.Phase == "ready" && r.tidies:
 			r.copies.Clear()
 			r.copies.Store(task.Epoch, true)
+		case task.Phase == "pulling" && r.hangsBesideOld && len(r.epochs()) > 0:
 		case task.Phase == "pulling" && (!r.reportsOnce || task.Epoch != r.reported):
 			r.pull(task)
 			reports = append(reports, api.Report{Chain: "a", Epoch: task.Epoch, Phase: "ready"})
@@ -235,4 +237,26 @@ func TestSourceDiesBeforeDiscard(t *testing.T) {
 			})
 		})
 	}
+}
+
+// S38: a pull that hangs beside an unsaved copy does not wait for a discard, and the status does not say so.
+func TestStuckPullBesideUnsavedCopy(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := withHabits(t, 2, habits{hangsBesideOld: true})
+		target := drainOwner(t, c, time.Minute)
+		c.WaitFor("the move", time.Minute, func() bool { // refused until the first move has ended
+			_, err := c.Client().Move(t.Context(), "a", string(c.ID(3-target)), string(c.ID(target)), "test")
+			return err == nil
+		})
+		time.Sleep(80 * time.Second) // simulated time; a move counts as stuck after a minute
+		status, err := c.Client().Status(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		cause := "a to " + string(c.ID(target)) + " has been pulling"
+		if !strings.Contains(fmt.Sprint(status.Findings), cause) {
+			t.Errorf("no finding says %q: %+v", cause, status.Findings)
+		}
+	})
 }

@@ -33,4 +33,7 @@ type DrainForecast struct {
 	Stuck    []StuckCopy `json:"stuck"`  // copies that could not leave: the first 100
 	StuckAll int         `json:"stuck_total"`
 	More     bool        `json:"more"` // the node has too many copies to plan them all: more may get stuck
+
+	// Warnings names the old copies with unsaved writes that new ones would replace.
+	Warnings []string `json:"warnings,omitempty" required:"false"`
 }

@@ -170,7 +170,11 @@ func planReplacesKeptCopy(t *testing.T, c *testcluster.Cluster, change api.PlanC
 	if err != nil {
 		t.Fatal(err)
 	}
-	return slices.ContainsFunc(plan.Warnings, func(text string) bool {
+	return namesKeptCopy(plan.Warnings, node)
+}
+
+func namesKeptCopy(warnings []string, node string) bool {
+	return slices.ContainsFunc(warnings, func(text string) bool {
 		return strings.Contains(text, "chain a replaces the old one on node "+node)
 	})
 }
@@ -180,7 +184,7 @@ func planReplacesKeptCopy(t *testing.T, c *testcluster.Cluster, change api.PlanC
 func TestDrainNamesKeptCopy(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		c, old := clusterWithKeptCopy(t, 2)
+		c, old := clusterWithKeptCopy(t, 2, errors.New("cannot save"))
 		must := func(_ any, err error) {
 			t.Helper()
 			if err != nil {
@@ -220,11 +224,42 @@ func TestDrainNamesKeptCopy(t *testing.T) {
 	})
 }
 
+// S38: the forecast of a drain warns if a new copy would replace one that was kept after a crash, but not if the chain
+// has another target.
+func TestDrainWarnsOfReplacedCopy(t *testing.T) {
+	t.Parallel()
+	for nodes, want := range map[int]bool{2: true, 3: false} {
+		synctest.Test(t, func(t *testing.T) {
+			c, keeper := clusterWithKeptCopy(t, nodes, context.Canceled)
+			if _, err := c.Client().Uncordon(t.Context(), string(c.ID(keeper)), "test"); err != nil {
+				t.Fatal(err)
+			}
+			owner := string(c.ID(c.WaitOwner("a")))
+
+			forecast, err := c.Client().DrainForecast(t.Context(), owner)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if namesKeptCopy(forecast.Warnings, string(c.ID(keeper))) != want || forecast.StuckAll != 0 {
+				t.Errorf("%d nodes: the forecast is %+v; want a warning: %t", nodes, forecast, want)
+			}
+
+			if _, err := c.Client().Drain(t.Context(), owner, 0, "test"); err != nil {
+				t.Fatal(err)
+			}
+			c.Advance(time.Minute)
+			if isReplaced := c.Owner("a") == keeper; isReplaced != want {
+				t.Errorf("%d nodes: the drain has replaced the kept copy: %t", nodes, isReplaced)
+			}
+		})
+	}
+}
+
 // S38: a kept copy stays while its chain has no live one, so no forecast of a drain says that it may be replaced.
 func TestDrainOfDeadNodeSparesKeptCopy(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		c, old := clusterWithKeptCopy(t, 3)
+		c, old := clusterWithKeptCopy(t, 3, errors.New("cannot save"))
 		keeper := string(c.ID(old))
 		if _, err := c.Client().Uncordon(t.Context(), keeper, "test"); err != nil {
 			t.Fatal(err)
@@ -246,16 +281,16 @@ func TestDrainOfDeadNodeSparesKeptCopy(t *testing.T) {
 	})
 }
 
-// clusterWithKeptCopy drains the owner of the chain "a", whose hand-over fails. It returns that node once it keeps
-// the old copy.
-func clusterWithKeptCopy(t *testing.T, nodes int) (c *testcluster.Cluster, keeper int) {
+// clusterWithKeptCopy drains the owner of the chain "a", whose service then ends with the given error. It returns that
+// node once it keeps the old copy.
+func clusterWithKeptCopy(t *testing.T, nodes int, ending error) (c *testcluster.Cluster, keeper int) {
 	t.Helper()
 	runners := make([]inPlace, nodes+1)
 	c = testcluster.Start(t, testcluster.Options{Nodes: nodes, Config: func(i int, cfg *agent.Config) {
 		cfg.Runner = &runners[i]
 		cfg.Own = func(ctx context.Context, o holder.Ownership) error {
 			obey(ctx, o)
-			return errors.New("cannot save")
+			return ending
 		}
 	}})
 	if _, err := c.Client().PutChain(t.Context(), "a", api.Spec{Desired: new(1), Owned: new(true)}); err != nil {

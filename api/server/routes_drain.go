@@ -55,9 +55,8 @@ func (s *Server) forecastDrain(ctx context.Context, in *nodeRead) (*api.DrainFor
 		return nil, err
 	}
 	defer release()
-	var p scheduler.DrainProgress
-	var more bool
-	s.withScorer(ctx, v, func(in scheduler.Input) { p, more, err = whatif.Drain(v, in, n.ID, forecastMovesMax) })
+	var p whatif.DrainOutlook
+	s.withScorer(ctx, v, func(in scheduler.Input) { p, err = whatif.Drain(v, in, n.ID, forecastMovesMax) })
 	if err != nil {
 		return nil, err //nolint:wrapcheck // a defect
 	}
@@ -68,8 +67,9 @@ func (s *Server) forecastDrain(ctx context.Context, in *nodeRead) (*api.DrainFor
 		}
 	}
 	return &api.DrainForecast{
-		Copies: p.Left, Bytes: v.Usage(n.ID).UsedBytes, More: more,
+		Copies: p.Left, Bytes: v.Usage(n.ID).UsedBytes, More: p.More,
 		Stuck: stuck, StuckAll: min(p.Stuck+members, p.Left),
+		Warnings: unsavedWarnings(v, p.State),
 	}, nil
 }
 

@@ -6,19 +6,26 @@ import (
 	"github.com/holdfast-cluster/holdfast/scheduler"
 )
 
-// Drain returns how far a drain of node would get: in the result, stuck copies are those
-// that could not leave. It plans at least most moves if there are so many; more says that
-// there are others.
-func Drain(v *fsm.View, in scheduler.Input, node placement.NodeID, most int) (progress scheduler.DrainProgress, more bool, err error) {
+// DrainOutlook says how far a drain would get.
+type DrainOutlook struct {
+	scheduler.DrainProgress // its stuck copies are those that could not leave
+
+	More  bool            // the drain needs more moves than were planned
+	State *placement.View // with the planned moves open
+}
+
+// Drain plans the drain of a node. It plans at least most moves if there are so many.
+func Drain(v *fsm.View, in scheduler.Input, node placement.NodeID, most int) (DrainOutlook, error) {
 	t, err := New(v, in)
 	if err != nil {
-		return progress, false, err
+		return DrainOutlook{}, err
 	}
 	c := t.fork.View().Config
 	c.BalanceMovesMax = 0 // balance would use space that it frees elsewhere only later
 	if err := t.Apply(fsm.NewPutConfig(c), &fsm.SetEligibility{Node: node, Eligibility: placement.Draining}); err != nil {
-		return progress, false, err
+		return DrainOutlook{}, err
 	}
-	more = t.Next(most).More
-	return scheduler.ExamineDrain(t.input(), node), more, nil
+	more := t.Next(most).More
+	end := t.input()
+	return DrainOutlook{DrainProgress: scheduler.ExamineDrain(end, node), More: more, State: end.View}, nil
 }

@@ -28,9 +28,11 @@ func TestDrainSpace(t *testing.T) {
 	small.SetAddresses(placement.Addresses{Node: "n0001:7400"})
 	f.do(small)
 	v := f.Machine.View()
-	p, more, err := whatif.Drain(v, scheduler.Input{View: &v.View, Now: v.Now, Config: v.Config, Scorer: scorer.New()}, nodeID(0), 1000)
-	if err != nil || more || p.Left != 10 || p.Moving != 4 || p.Stuck != 6 || !strings.Contains(p.Examples[0].Why, "has no room") || !strings.Contains(p.Examples[0].Help, "free space on n0001") {
-		t.Errorf("%+v, more %t, %v", p, more, err)
+	in := scheduler.Input{View: &v.View, Now: v.Now, Config: v.Config, Scorer: scorer.New()}
+	p, err := whatif.Drain(v, in, nodeID(0), 1000)
+	if err != nil || p.More || p.Left != 10 || p.Moving != 4 || p.Stuck != 6 ||
+		!strings.Contains(p.Examples[0].Why, "has no room") || !strings.Contains(p.Examples[0].Help, "free space on n0001") {
+		t.Errorf("%+v, more %t, %v", p.DrainProgress, p.More, err)
 	}
 	if now := f.Machine.View(); now.Revision != v.Revision || now.Node(nodeID(0)).Eligibility != placement.Eligible {
 		t.Error("the forecast has changed the cluster")

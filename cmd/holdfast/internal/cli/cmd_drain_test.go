@@ -59,6 +59,18 @@ func TestDrainNamesOrphans(t *testing.T) {
 	}
 }
 
+// The warnings of the forecast go to standard error, also with -o json, whose answer lacks them.
+func TestDrainWarns(t *testing.T) {
+	for _, format := range []string{"table", "json"} {
+		c := newDrain(t, "drained")
+		c.answers["GET /v1/nodes/n1/drain"] = api.DrainForecast{Copies: 5, Warnings: []string{"a copy is replaced"}}
+		r := execute(t, c.environ(), "", "node", "drain", "n1", "-o", format)
+		if r.code != kit.ExitDone || !strings.Contains(r.err, "Warning: a copy is replaced") {
+			t.Errorf("%s: exit %d, %q, %q", format, r.code, r.out, r.err)
+		}
+	}
+}
+
 // An interrupt must leave the drain running, and say so.
 //
 //race:sample

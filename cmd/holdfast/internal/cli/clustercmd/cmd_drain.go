@@ -106,6 +106,7 @@ func startDrain(ctx context.Context, s *kit.Session, id string, deadline time.Du
 	if f.Copies > 0 && f.StuckAll == f.Copies && n.Eligibility != "draining" {
 		return nil, api.NewProblem(api.IneligibleTarget, "node %s is not drained, because none of its copies could leave: %s", id, f.Stuck[0].Help)
 	}
+	warnAlways(s, f.Warnings...)
 	if n.Owners > 0 {
 		sayNotes(s, stopNotes(ctx, s, id, true))
 	}

@@ -87,22 +87,46 @@ func TestS38ReplacedCopyIsDeletedFirst(t *testing.T) {
 	}
 }
 
-// At feature level 14, the new copy counts at once, as it does on the servers of that level.
-func TestS38ReplacementBeforeLevel15(t *testing.T) {
-	r := newRigAt(t, feature.Unsaved, "a", "b")
+// replacingAtLevel14 is [replacing] after a failed hand-over, at the feature level of 0.5.0.
+func replacingAtLevel14(t *testing.T) (r *rig, old, fresh placement.ReportItem) {
+	r = newRigAt(t, feature.Unsaved, "a", "b")
 	r.serves("a", "run-1", 0)
 	r.serves("b", "run-1", 0)
 	r.owned("x", "a")
 	r.grants("a", "x")
 	r.do(r.move(placement.CauseBalance, "x", "a", "b"))
-	old := placement.ReportItem{Chain: "x", Epoch: r.holder("x", "a").Epoch}
+	old = placement.ReportItem{Chain: "x", Epoch: r.holder("x", "a").Epoch, Phase: placement.ReportReady}
 	r.releases(EndingAborted)
 	r.ready("x", "b")
 	r.keeps(true)
 	r.do(NewPutChain("x", placement.Spec{Desired: 2, Owned: true}))
 	r.pass(time.Second)
 	r.do(r.assign("x", "a"))
-	r.ready("x", "a")
+	fresh = placement.ReportItem{Chain: "x", Epoch: r.holder("x", "a").Epoch, Phase: placement.ReportReady}
+	return r, old, fresh
+}
+
+// At feature level 14, the new copy counts at once, as it does on the servers of that level. It still counts after
+// the level has risen.
+func TestS38ReplacementBeforeLevel15(t *testing.T) {
+	r, old, fresh := replacingAtLevel14(t)
+	r.report("a", false, fresh)
+	r.replacement(old, false, placement.Ready)
+
+	r.do(&RaiseLevel{feature.GiveWay})
+	r.inventory("a", old, fresh)
+	r.replacement(old, false, placement.Ready)
+}
+
+// A pull that began at feature level 14 and ends at level 15 waits for the deletion of the old copy.
+func TestS38LevelRisesDuringReplacement(t *testing.T) {
+	r, old, fresh := replacingAtLevel14(t)
+	r.do(&RaiseLevel{feature.GiveWay})
+	r.report("a", false, old, fresh)
+	r.replacement(old, true, placement.Pulling)
+
+	old.Phase = placement.ReportDropped
+	r.report("a", false, old, fresh)
 	r.replacement(old, false, placement.Ready)
 }
 

@@ -3,11 +3,17 @@
 package e2e
 
 import (
+	"bytes"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"log"
 	"net"
 	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -108,7 +114,8 @@ func TestRunnerExample(t *testing.T) {
 }
 
 // TestRunnerExampleAfterCrash: a node keeps the copy of a shard that it owned when it crashed. When the shard
-// returns, that copy is gone before the new one counts, so nobody reads or copies the old bytes.
+// returns, that copy is gone before the new one counts, so nobody reads or copies the old bytes. That needs no
+// inventory, which would be slow on a large disk.
 func TestRunnerExampleAfterCrash(t *testing.T) {
 	t.Parallel()
 	python, err := exec.LookPath("python3")
@@ -124,7 +131,7 @@ func TestRunnerExampleAfterCrash(t *testing.T) {
 	number := map[string]int{"n1": 1, "n2": 2, "n3": 3}
 	for id, i := range number {
 		start(i)
-		cmd := exec.Command(python, runnerExample, id, "http://"+m.http(i), m.copies(i), service[i])
+		cmd := exec.Command(python, runnerExample, id, hideInventoryRequests(t, m.http(i)), m.copies(i), service[i])
 		procs.Start(t, procs.Spec{Cmd: cmd})
 	}
 	c := m.clients(1, 2, 3)
@@ -172,6 +179,29 @@ func TestRunnerExampleAfterCrash(t *testing.T) {
 	if got := read(t, service[number[crashed]]); got != data || len(files(crashed)) != 1 {
 		t.Errorf("node %s has %v and serves %q, want one file with %q", crashed, files(crashed), got, data)
 	}
+}
+
+// hideInventoryRequests returns the URL of a proxy to an agent. A runner that has assignments is not told through it
+// that an inventory is wanted.
+func hideInventoryRequests(t *testing.T, agent string) string {
+	proxy := httptest.NewServer(&httputil.ReverseProxy{
+		Rewrite:  func(r *httputil.ProxyRequest) { r.SetURL(&url.URL{Scheme: "http", Host: agent}) },
+		ErrorLog: log.New(io.Discard, "", 0), // the agent may be down
+		ModifyResponse: func(answer *http.Response) error {
+			body, err := io.ReadAll(answer.Body)
+			var a api.Assignments
+			if json.Unmarshal(body, &a) == nil && len(a.Assignments) > 0 {
+				a.Wanted = false
+				body, err = json.Marshal(a)
+			}
+			err = errors.Join(err, answer.Body.Close())
+			answer.Header.Del("Content-Length")
+			answer.Body = io.NopCloser(bytes.NewReader(body))
+			return err
+		},
+	})
+	t.Cleanup(proxy.Close)
+	return proxy.URL
 }
 
 // TestRunnerExampleServesNewestCopy: a pull that was called off can leave a file, which stays until the next inventory.

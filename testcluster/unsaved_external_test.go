@@ -3,6 +3,7 @@ package testcluster_test
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -27,6 +28,7 @@ type habits struct {
 	ignoresDiscard bool          // it never answers a discard
 	dropsAnyEpoch  bool          // a discard deletes all copies of the chain
 	oneInventory   bool          // it ignores inventory_wanted
+	namesAllCopies bool          // each report also names the chain's other copies
 	skipsOnePoll   bool          // it is still busy with the chain when it first sees a discard
 	hangsBesideOld bool          // it never finishes a pull beside an old copy
 	discardTime    time.Duration // how long a discard waits in its queue
@@ -69,9 +71,19 @@ func (r *habitualRunner) run(ctx context.Context, node *client.Client, id string
 		}
 		revision, incarnation = a.Revision, a.Incarnation
 		if out.Reports = r.work(a); len(out.Reports) > 0 {
+			out.Reports = r.withOtherCopies(out.Reports)
 			_, _ = node.Report(ctx, id, out) // after an error, the assignments stay the same
 		}
 	}
+}
+
+func (r *habitualRunner) withOtherCopies(reports []api.Report) []api.Report {
+	for _, epoch := range r.epochs() {
+		if x := (api.Report{Chain: "a", Epoch: epoch, Phase: "ready"}); r.namesAllCopies && !slices.Contains(reports, x) {
+			reports = append(reports, x)
+		}
+	}
+	return reports
 }
 
 func (r *habitualRunner) work(a *api.Assignments) (reports []api.Report) {
@@ -178,6 +190,7 @@ func TestExternalRunnerReplacesUnsavedCopy(t *testing.T) {
 	}{
 		"exact":              {},
 		"reports once":       {habits: habits{reportsOnce: true, skipsUnchanged: true}},
+		"names all copies":   {habits: habits{namesAllCopies: true, oneInventory: true}},
 		"one task at a time": {habits: habits{oneTask: true}},
 		"in place":           {habits: habits{inPlace: true, ignoresDiscard: true, reportsOnce: true, skipsUnchanged: true}},
 		"in place, by chain": {habits: habits{inPlace: true, dropsAnyEpoch: true}},

@@ -108,6 +108,13 @@ def drop(task):
     return {"phase": "dropped"}
 
 
+def other_copies(task):
+    """Lists the shard's other copies. The agent then needs no inventory to replace an old one."""
+    for shard, epoch, path in held(task["chain"]):
+        if epoch != task["epoch"]:
+            yield {"chain": shard, "epoch": epoch} | ready(path, hashed=False)
+
+
 def work(state, task):
     """Does one task and reports the result. The agent repeats a task until it gets the report."""
     try:
@@ -120,7 +127,8 @@ def work(state, task):
     try:
         if result:
             print(node, task["chain"], result["phase"], result.get("error") or "", flush=True)
-            report(state, [{"chain": task["chain"], "epoch": task["epoch"]} | result])
+            result |= {"chain": task["chain"], "epoch": task["epoch"]}
+            report(state, [result, *other_copies(task)])
     except errors as error:
         print(node, "cannot report:", error, flush=True)
     busy.discard(task["chain"])

@@ -117,6 +117,9 @@ func (b bridge) NodeTransport() http.RoundTripper { return b.node.NodeTransport(
 // Asking implements server.Runner.
 func (b bridge) Asking() (answered func()) { return b.node.RunnerRequest() }
 
+// AllowListing is the optional method of server.Runner.
+func (b bridge) AllowListing() { b.node.AllowRunnerListing() }
+
 // Report implements server.Runner.
 func (b bridge) Report(ctx context.Context, report placement.Report, timeout time.Duration) (fsm.Result, error) {
 	result, err := b.node.Report(ctx, report, timeout)

@@ -15,6 +15,7 @@ import (
 	"github.com/holdfast-cluster/holdfast/api/client"
 	"github.com/holdfast-cluster/holdfast/holder"
 	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
+	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/testcluster"
 )
 
@@ -32,6 +33,9 @@ type habits struct {
 	skipsOnePoll   bool          // it is still busy with the chain when it first sees a discard
 	hangsBesideOld bool          // it never finishes a pull beside an old copy
 	discardTime    time.Duration // how long a discard waits in its queue
+	listTime       time.Duration // how long an inventory of a disk with copies takes, without a poll
+	diesAtDiscard  bool          // it ends for good when it first sees a discard
+	diesAfterDrop  bool          // it ends for good once it has answered a discard and an inventory
 }
 
 // habitualRunner is an external runner for one chain, which waits for changes with long polls.
@@ -65,9 +69,14 @@ func (r *habitualRunner) run(ctx context.Context, node *client.Client, id string
 			for _, epoch := range r.epochs() {
 				inventory.Reports = append(inventory.Reports, api.Report{Chain: "a", Epoch: epoch, Phase: "ready"})
 			}
+			if len(inventory.Reports) > 0 && sleep.For(ctx, r.listTime) != nil {
+				return
+			}
 			if _, err := node.Report(ctx, id, inventory); err != nil {
 				continue
 			}
+		} else if r.diesAt(a) {
+			return
 		}
 		revision, incarnation = a.Revision, a.Incarnation
 		if out.Reports = r.work(a); len(out.Reports) > 0 {
@@ -75,6 +84,13 @@ func (r *habitualRunner) run(ctx context.Context, node *client.Client, id string
 			_, _ = node.Report(ctx, id, out) // after an error, the assignments stay the same
 		}
 	}
+}
+
+func (r *habitualRunner) diesAt(a *api.Assignments) bool {
+	if len(a.Discard) > 0 {
+		return r.diesAtDiscard
+	}
+	return r.diesAfterDrop && r.discarding != 0
 }
 
 func (r *habitualRunner) withOtherCopies(reports []api.Report) []api.Report {
@@ -263,13 +279,90 @@ func TestStuckPullBesideUnsavedCopy(t *testing.T) {
 			return err == nil
 		})
 		time.Sleep(80 * time.Second) // simulated time; a move counts as stuck after a minute
-		status, err := c.Client().Status(t.Context())
-		if err != nil {
+		wantFinding(t, c, "a to "+string(c.ID(target))+" has been pulling")
+	})
+}
+
+// S18: a replacement asks for inventories, and a runner may not poll while it lists its disk. That does not make its
+// node sick, which would cost all chains there their owners. A runner that dies at another time is
+// noticed as usual.
+func TestSlowListingOfReplacement(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		habits
+		sickWithin time.Duration // 0 if the node must stay healthy
+	}{
+		"slow":                {habits: habits{listTime: 2 * time.Minute}},
+		"slow, late discard":  {habits: habits{listTime: time.Minute, discardTime: 10 * time.Second}},
+		"dies at the discard": {habits{diesAtDiscard: true}, silentRunnerLimit},
+		"dies afterwards":     {habits{diesAfterDrop: true}, silentRunnerLimit},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				cluster := withHabits(t, 2, c.habits)
+				target := drainOwner(t, cluster, time.Minute)
+				if _, err := cluster.Client().Drain(t.Context(), string(cluster.ID(3-target)), 0, "test"); err != nil {
+					t.Fatal(err)
+				}
+				if c.sickWithin > 0 {
+					cluster.WaitFor("a sick node", c.sickWithin, func() bool { return isSick(cluster, target) })
+					return
+				}
+				cluster.WaitFor("the move", 10*time.Minute, func() bool {
+					return isSick(cluster, target) || cluster.Owner("a") == target
+				})
+				if isSick(cluster, target) {
+					t.Error("the node is sick, although its runner only does what it was asked to")
+				}
+			})
+		})
+	}
+}
+
+// S18: a runner that never ends its listing for a replacement is noticed late. Until then, the status says what the
+// move waits for. Afterwards, it says how long the runner has been silent.
+func TestHangingListingOfReplacement(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := withHabits(t, 2, habits{listTime: time.Hour})
+		target := drainOwner(t, c, time.Minute)
+		if _, err := c.Client().Drain(t.Context(), string(c.ID(3-target)), 0, "test"); err != nil {
 			t.Fatal(err)
 		}
-		cause := "a to " + string(c.ID(target)) + " has been pulling"
-		if !strings.Contains(fmt.Sprint(status.Findings), cause) {
-			t.Errorf("no finding says %q: %+v", cause, status.Findings)
-		}
+		time.Sleep(80 * time.Second) // simulated time; a move counts as stuck after a minute
+		wantFinding(t, c, "for an inventory from the runner of "+string(c.ID(target)))
+		c.WaitFor("a sick node", 4*time.Minute, func() bool { return isSick(c, target) })
+		wantFinding(t, c, "has not asked for assignments for 5m")
 	})
+}
+
+func wantFinding(t *testing.T, c *testcluster.Cluster, text string) {
+	t.Helper()
+	status, err := c.Client().Status(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !strings.Contains(fmt.Sprint(status.Findings), text) {
+		t.Errorf("no finding says %q: %+v", text, status.Findings)
+	}
+}
+
+// S18: only a replacement earns that time. A runner that hangs in its listing after a restart is noticed as usual.
+func TestHangingListingAfterRestart(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := withHabits(t, 3, habits{listTime: time.Hour})
+		node := c.WaitOwner("a")
+		c.Kill(node)
+		c.Restart(node)
+		c.WaitFor("a sick node", silentRunnerLimit, func() bool { return isSick(c, node) })
+	})
+}
+
+// silentRunnerLimit covers the 30 s that a runner may be silent, sick_after, and a few probes.
+const silentRunnerLimit = 45 * time.Second
+
+// isSick reports whether the next node's state shows this one as sick.
+func isSick(c *testcluster.Cluster, node int) bool {
+	return c.View(node%len(c.Nodes())+1).Node(c.ID(node)).State == placement.NodeSick
 }

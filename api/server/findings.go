@@ -57,7 +57,7 @@ func (s *Server) findingsInput(v *fsm.View, status *api.ClusterStatus) *findings
 		in.Unused = unusedData(v)
 		in.Unsaved = summarizeUnsaved(v)
 	}
-	in.Replacing = replacingMoves(v, status.StuckMoves)
+	in.Replacing, in.Listing = replacingMoves(v, status.StuckMoves)
 	s.health.AddExamples(v, in, renderChainAs)
 	in.Suspects = s.health.Suspects(v)
 	in.Pools = s.poolFindings(v)

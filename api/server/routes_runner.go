@@ -92,6 +92,10 @@ func (s *Server) wrongNode(x *exchange, id placement.NodeID) error {
 	return p
 }
 
+// listingRunner is a [Runner] whose program may pause its polls, to list its copies for the replacement of an
+// unsaved one (docs/internals/rules.md#s18).
+type listingRunner interface{ AllowListing() }
+
 // getAssignments waits, if requested, for a change that affects the node.
 func (s *Server) getAssignments(ctx context.Context, in *nodeRead) (*api.Assignments, error) {
 	x := exchangeOf(ctx)
@@ -122,7 +126,11 @@ func (s *Server) getAssignments(ctx context.Context, in *nodeRead) (*api.Assignm
 	if v.Node(id) == nil {
 		return nil, unknownNode(id)
 	}
-	return renderTasks(externalTasks(v, id, s.now(v))), nil
+	tasks := externalTasks(v, id, s.now(v))
+	if r, ok := runner.(listingRunner); ok && tasks.WantInventory && len(waitingCopies(v, id)) > 0 {
+		r.AllowListing()
+	}
+	return renderTasks(tasks), nil
 }
 
 // affects reports whether a change after a revision may have changed a node's assignments.

@@ -68,16 +68,21 @@ func discardsReplacedCopy(v *fsm.View, node placement.NodeID, chain placement.Ch
 	return slices.ContainsFunc(v.ReplacedCopies(node, chain), isDiscarded)
 }
 
-// replacingMoves returns the ids of the stuck moves that wait for such a discard.
-func replacingMoves(v *fsm.View, stuck []api.StuckMove) (ids []uint64) {
+// replacingMoves returns the ids of the stuck moves that wait for such a discard, and of those that wait for an
+// inventory before or after it.
+func replacingMoves(v *fsm.View, stuck []api.StuckMove) (discarding, listing []uint64) {
 	for i := range stuck {
 		m := &stuck[i]
 		node, chain := placement.NodeID(m.To), placement.ChainID(m.Chain)
-		if discardsReplacedCopy(v, node, chain) && waitingCopies(v, node)[chain] != nil {
-			ids = append(ids, m.ID)
+		switch {
+		case waitingCopies(v, node)[chain] == nil:
+		case discardsReplacedCopy(v, node, chain):
+			discarding = append(discarding, m.ID)
+		default:
+			listing = append(listing, m.ID)
 		}
 	}
-	return ids
+	return discarding, listing
 }
 
 // externalTasks returns the tasks of a node for an external runner.

@@ -223,6 +223,8 @@ func (r *report) stuckMoves() {
 		cause := fmt.Sprintf("%s to %s has been %s for %s without any.", m.Chain, m.To, m.Phase, age)
 		if slices.Contains(r.Replacing, m.ID) {
 			cause = fmt.Sprintf("%s has waited %s for %s to delete its old copy.", m.Chain, age, m.To)
+		} else if slices.Contains(r.Listing, m.ID) {
+			cause = fmt.Sprintf("%s has waited %s for an inventory from the runner of %s.", m.Chain, age, m.To)
 		}
 		causes = append(causes, cause)
 	}

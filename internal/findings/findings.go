@@ -28,6 +28,8 @@ type Input struct {
 
 	// Replacing has the ids of the stuck moves whose targets have yet to delete an unsaved copy of the chain.
 	Replacing []uint64
+	// Listing has the ids of those whose targets have yet to say whether they still have that copy.
+	Listing []uint64
 
 	Unused      Unused
 	Unsaved     Unsaved

@@ -18,15 +18,23 @@ import (
 //
 // No inventory is needed if the report of the new copy also calls the old one ready or lost, as package holder does.
 
-// ReplacedCopies returns the unsaved copies of a chain that a new copy on the node replaces. The new copy counts
-// only once they are gone (docs/internals/rules.md#s38).
+// ReplacedCopies returns the unsaved copies of a chain that a new copy on the node replaces, and must wait for. The new
+// copy counts only once they are gone (docs/internals/rules.md#s38).
 func (v *View) ReplacedCopies(node placement.NodeID, chain placement.ChainID) []UnlistedCopy {
 	return v.unlisted.replacedOn(node, chain)
 }
 
 func (u unlistedCopies) replacedOn(node placement.NodeID, chain placement.ChainID) []UnlistedCopy {
-	stays := func(x UnlistedCopy) bool { return x.Verdict == CopyAdopt || (!x.Interrupted && !x.GivesWay) }
-	return slices.DeleteFunc(u.onNode(node, chain), stays)
+	return slices.DeleteFunc(u.onNode(node, chain), func(x UnlistedCopy) bool {
+		return x.Verdict == CopyAdopt || (!x.Interrupted && !x.GivesWay) || u.sharesEpoch(x)
+	})
+}
+
+// sharesEpoch reports whether the node has another copy of the chain under the epoch of x, such as an upload that was
+// never committed. A discard would erase both, so it may never be sent; see [View.tasksWithoutList].
+func (u unlistedCopies) sharesEpoch(x UnlistedCopy) bool {
+	isOther := func(y UnlistedCopy) bool { return y.Epoch == x.Epoch && y != x }
+	return slices.ContainsFunc(u.onNode(x.Node, x.Chain), isOther)
 }
 
 // isDiscarding reports whether the node has been told to delete a copy that a new one replaces.

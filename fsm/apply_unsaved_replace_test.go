@@ -3,6 +3,7 @@ package fsm
 import (
 	"bytes"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -318,6 +319,61 @@ func TestS38AdoptionDiscardsReplacedCopy(t *testing.T) {
 		if v := r.m.View(); !v.Adopts("a", "x") || len(v.ReplacedCopies("a", "x")) != 1 {
 			t.Errorf("%s: want an adoption that waits for the old copy: %+v", ending, v.Tasks("a"))
 		}
+	}
+}
+
+// An upload that was never committed may share the epoch of the unsaved copy. It is kept, so no discard can be sent for
+// that epoch, and the new copy does not wait for one.
+func TestS38ReplacedCopySharesItsEpoch(t *testing.T) {
+	type copies struct{ old, upload, fresh placement.ReportItem }
+	for name, steps := range map[string]func(*rig, copies){
+		"the upload is listed before the pull ends": func(r *rig, c copies) {
+			r.inventory("a", c.old, c.upload)
+			r.report("a", false, c.fresh)
+		},
+		"the upload is listed with the new copy": func(r *rig, c copies) {
+			r.report("a", false, c.fresh)
+			r.inventory("a", c.old, c.upload, c.fresh)
+			r.wantsInventory(true)
+			r.inventory("a", c.old, c.upload, c.fresh)
+		},
+		"the upload is listed after the discard": func(r *rig, c copies) {
+			r.report("a", false, c.old, c.fresh)
+			r.inventory("a", c.old, c.upload, c.fresh)
+			r.report("a", false, c.old, c.fresh)
+		},
+		"the new copy is adopted": func(r *rig, c copies) {
+			r.do(r.callOff("x", "a"))
+			r.inventory("a", c.old, c.upload, c.fresh)
+			r.ready("x", "a")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			for _, ending := range []Ending{EndingInterrupted, EndingAborted} {
+				r, old, fresh := replacing(t, ending)
+				upload := old
+				upload.SHA256 = strings.Repeat("b", 64)
+				upload.Staged = true
+				steps(r, copies{old, upload, fresh})
+				r.replacement(old, false, placement.Ready)
+				kept := placement.Kept{Chain: "x", Epoch: old.Epoch, SHA256: upload.SHA256}
+				if got := r.m.View().Tasks("a").Keep; !slices.Equal(got, []placement.Kept{kept}) {
+					t.Errorf("%s: a must keep %+v, want only the upload", ending, got)
+				}
+			}
+		})
+	}
+}
+
+// A kept copy with an epoch of its own does not stop the discard of the unsaved one, so the new copy waits.
+func TestS38ReplacedCopyBesideAnotherEpoch(t *testing.T) {
+	r, old, fresh := replacing(t, EndingInterrupted)
+	other := old
+	other.Epoch--
+	other.SHA256 = strings.Repeat("b", 64)
+	for range 2 {
+		r.inventory("a", other, old, fresh)
+		r.replacement(old, true, placement.Pulling)
 	}
 }
 

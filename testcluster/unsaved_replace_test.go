@@ -2,6 +2,7 @@ package testcluster_test
 
 import (
 	"context"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -18,10 +19,14 @@ import (
 // byEpoch is a runner that keeps the copies of a chain side by side.
 type byEpoch struct {
 	copies   sync.Map
+	pullTime time.Duration
 	dropTime time.Duration
 }
 
-func (r *byEpoch) Pull(_ context.Context, a holder.Assignment) error {
+func (r *byEpoch) Pull(ctx context.Context, a holder.Assignment) error {
+	if err := sleep.For(ctx, r.pullTime); err != nil {
+		return err
+	}
 	r.copies.Store(holder.Copy{Chain: a.Chain, Epoch: a.Epoch}, true)
 	return nil
 }
@@ -102,4 +107,46 @@ func returnToUnsavedCopy(t *testing.T, runners []holder.Runner, limit time.Durat
 
 	must(c.Client().Move(t.Context(), "a", string(c.ID(3-old)), string(c.ID(old)), "test"))
 	c.WaitFor("the return of the chain", limit, func() bool { return c.Owner("a") == old })
+}
+
+// S38: an owner has left an upload that was never committed, under the epoch of its unsaved copy. The state hears of it
+// while the chain returns to that node. The chain still gets there, and of the two only the upload stays.
+func TestUploadBesideReplacedCopy(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const pullTime = 2 * time.Minute // long enough for a regular inventory
+		runners := []*byEpoch{nil, {pullTime: pullTime}, {pullTime: pullTime}}
+		c := testcluster.Start(t, testcluster.Options{Nodes: 2, Config: func(i int, cfg *agent.Config) {
+			cfg.Runner = runners[i]
+			cfg.Own = func(ctx context.Context, o holder.Ownership) error {
+				obey(ctx, o)
+				return context.Canceled
+			}
+		}})
+		if _, err := c.Client().PutChain(t.Context(), "a", api.Spec{Desired: new(1), Owned: new(true)}); err != nil {
+			t.Fatal(err)
+		}
+		c.WaitFor("an owner", 2*pullTime, func() bool { return c.Owner("a") != 0 })
+		first := c.Owner("a")
+		epoch := c.View(first).Chain("a").Holder(c.ID(first)).Epoch
+		upload := holder.Copy{Chain: "a", Epoch: epoch, SHA256: strings.Repeat("b", 64), Staged: true}
+		runners[first].copies.Store(upload, true)
+
+		drainOwner(t, c, 2*pullTime)
+		c.WaitFor("the move back", time.Minute, func() bool { // refused until the first move has ended
+			_, err := c.Client().Move(t.Context(), "a", string(c.ID(3-first)), string(c.ID(first)), "test")
+			return err == nil
+		})
+		orphan := holder.Copy{Chain: "b"} // makes the node send its regular inventories
+		runners[first].copies.Store(orphan, true)
+
+		c.WaitFor("the return of the chain", 2*pullTime, func() bool { return c.Owner("a") == first })
+		c.WaitFor("the drop of the unsaved copy", time.Minute, func() bool {
+			_, has := runners[first].copies.Load(holder.Copy{Chain: "a", Epoch: epoch})
+			return !has
+		})
+		if _, has := runners[first].copies.Load(upload); !has {
+			t.Error("the upload is gone")
+		}
+	})
 }

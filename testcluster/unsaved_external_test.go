@@ -319,6 +319,50 @@ func TestSlowListingOfReplacement(t *testing.T) {
 	}
 }
 
+// S18: a replacement that is called off leaves a complete copy behind, and asks for an inventory to decide about it.
+// That listing does not make the node sick either, and nor does someone else who reads the assignments meanwhile.
+func TestSlowListingAfterCancelledReplacement(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		cancelAfter time.Duration
+		isRead      bool
+	}{
+		"in the first listing":  {cancelAfter: 10 * time.Second},
+		"before the discard":    {cancelAfter: 62 * time.Second},
+		"in the second listing": {cancelAfter: 70 * time.Second},
+		"with another reader":   {cancelAfter: 10 * time.Second, isRead: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				cluster := withHabits(t, 2, habits{listTime: time.Minute, discardTime: 4 * time.Second})
+				target := drainOwner(t, cluster, time.Minute)
+				from, to := string(cluster.ID(3-target)), string(cluster.ID(target))
+				cluster.WaitFor("the move", time.Minute, func() bool { // refused until the first move has ended
+					_, err := cluster.Client().Move(t.Context(), "a", from, to, "test")
+					return err == nil
+				})
+				time.Sleep(c.cancelAfter) // simulated time
+				if _, err := cluster.Client().CancelMove(t.Context(), "a", "test"); err != nil {
+					t.Fatal(err)
+				}
+				if c.isRead {
+					time.Sleep(time.Second) // simulated time, in which the node hears of the cancel
+					if _, err := cluster.Client(target).Assignments(t.Context(), to); err != nil {
+						t.Fatal(err)
+					}
+				}
+				cluster.WaitFor("the discard of the new copy", 5*time.Minute, func() bool {
+					tasks := cluster.View(3 - target).Tasks(cluster.ID(target))
+					return isSick(cluster, target) || (!tasks.WantInventory && len(tasks.Discard) == 0)
+				})
+				if isSick(cluster, target) {
+					t.Error("the node is sick, although its runner only does what it was asked to")
+				}
+			})
+		})
+	}
+}
+
 // S18: a runner that never ends its listing for a replacement is noticed late. Until then, the status says what the
 // move waits for. Afterwards, it says how long the runner has been silent.
 func TestHangingListingOfReplacement(t *testing.T) {

@@ -127,7 +127,7 @@ func (s *Server) getAssignments(ctx context.Context, in *nodeRead) (*api.Assignm
 		return nil, unknownNode(id)
 	}
 	tasks := externalTasks(v, id, s.now(v))
-	if r, ok := runner.(listingRunner); ok && tasks.WantInventory && len(waitingCopies(v, id)) > 0 {
+	if r, ok := runner.(listingRunner); ok && tasks.WantInventory && hasUnfinishedReplacement(v, id) {
 		r.AllowListing()
 	}
 	return renderTasks(tasks), nil

@@ -62,6 +62,18 @@ func waitingCopies(v *fsm.View, node placement.NodeID) map[placement.ChainID]*pl
 	return waiting
 }
 
+// hasUnfinishedReplacement reports whether a node has a waiting copy, or one whose move was called off and that is
+// neither adopted nor discarded yet. The state cannot tell the latter from other undecided copies of an owned chain.
+func hasUnfinishedReplacement(v *fsm.View, node placement.NodeID) bool {
+	found := len(waitingCopies(v, node)) > 0
+	v.UnlistedCopies(node, func(x fsm.UnlistedCopy) bool {
+		c := v.Chain(x.Chain)
+		found = found || (c != nil && c.Spec.Owned && x.Verdict == fsm.CopyWait && !x.Unadopted())
+		return !found
+	})
+	return found
+}
+
 // discardsReplacedCopy reports whether the node has been told to delete an unsaved copy that a new one replaces.
 func discardsReplacedCopy(v *fsm.View, node placement.NodeID, chain placement.ChainID) bool {
 	isDiscarded := func(x fsm.UnlistedCopy) bool { return x.Verdict == fsm.CopyDiscard }

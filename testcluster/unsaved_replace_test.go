@@ -109,44 +109,70 @@ func returnToUnsavedCopy(t *testing.T, runners []holder.Runner, limit time.Durat
 	c.WaitFor("the return of the chain", limit, func() bool { return c.Owner("a") == old })
 }
 
-// S38: an owner has left an upload that was never committed, under the epoch of its unsaved copy. The state hears of it
-// while the chain returns to that node. The chain still gets there, and of the two only the upload stays.
+// uploadPullTime is how long a pull takes in [leaveUpload]. A regular inventory is due meanwhile.
+const uploadPullTime = 2 * time.Minute
+
+// leaveUpload starts two nodes, and drains the owner of a chain. That node keeps an unsaved copy, and under the same
+// epoch an upload that was never committed.
+func leaveUpload(t *testing.T) (c *testcluster.Cluster, node int, disk *sync.Map, upload holder.Copy) {
+	runners := []*byEpoch{nil, {pullTime: uploadPullTime}, {pullTime: uploadPullTime}}
+	c = testcluster.Start(t, testcluster.Options{Nodes: 2, Config: func(i int, cfg *agent.Config) {
+		cfg.Runner = runners[i]
+		cfg.Own = func(ctx context.Context, o holder.Ownership) error {
+			obey(ctx, o)
+			return context.Canceled
+		}
+	}})
+	if _, err := c.Client().PutChain(t.Context(), "a", api.Spec{Desired: new(1), Owned: new(true)}); err != nil {
+		t.Fatal(err)
+	}
+	c.WaitFor("an owner", 2*uploadPullTime, func() bool { return c.Owner("a") != 0 })
+	node = c.Owner("a")
+	epoch := c.View(node).Chain("a").Holder(c.ID(node)).Epoch
+	upload = holder.Copy{Chain: "a", Epoch: epoch, SHA256: strings.Repeat("b", 64), Staged: true}
+	disk = &runners[node].copies
+	disk.Store(upload, true)
+	drainOwner(t, c, 2*uploadPullTime)
+	return c, node, disk, upload
+}
+
+// S38: the state hears of such an upload while the chain returns to its node. The chain still gets there. The unsaved
+// copy is deleted, and the upload stays.
 func TestUploadBesideReplacedCopy(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		const pullTime = 2 * time.Minute // long enough for a regular inventory
-		runners := []*byEpoch{nil, {pullTime: pullTime}, {pullTime: pullTime}}
-		c := testcluster.Start(t, testcluster.Options{Nodes: 2, Config: func(i int, cfg *agent.Config) {
-			cfg.Runner = runners[i]
-			cfg.Own = func(ctx context.Context, o holder.Ownership) error {
-				obey(ctx, o)
-				return context.Canceled
-			}
-		}})
-		if _, err := c.Client().PutChain(t.Context(), "a", api.Spec{Desired: new(1), Owned: new(true)}); err != nil {
-			t.Fatal(err)
-		}
-		c.WaitFor("an owner", 2*pullTime, func() bool { return c.Owner("a") != 0 })
-		first := c.Owner("a")
-		epoch := c.View(first).Chain("a").Holder(c.ID(first)).Epoch
-		upload := holder.Copy{Chain: "a", Epoch: epoch, SHA256: strings.Repeat("b", 64), Staged: true}
-		runners[first].copies.Store(upload, true)
-
-		drainOwner(t, c, 2*pullTime)
+		c, node, disk, upload := leaveUpload(t)
 		c.WaitFor("the move back", time.Minute, func() bool { // refused until the first move has ended
-			_, err := c.Client().Move(t.Context(), "a", string(c.ID(3-first)), string(c.ID(first)), "test")
+			_, err := c.Client().Move(t.Context(), "a", string(c.ID(3-node)), string(c.ID(node)), "test")
 			return err == nil
 		})
-		orphan := holder.Copy{Chain: "b"} // makes the node send its regular inventories
-		runners[first].copies.Store(orphan, true)
+		disk.Store(holder.Copy{Chain: "b"}, true) // an orphan makes the node send its regular inventories
 
-		c.WaitFor("the return of the chain", 2*pullTime, func() bool { return c.Owner("a") == first })
+		c.WaitFor("the return of the chain", 2*uploadPullTime, func() bool { return c.Owner("a") == node })
 		c.WaitFor("the drop of the unsaved copy", time.Minute, func() bool {
-			_, has := runners[first].copies.Load(holder.Copy{Chain: "a", Epoch: epoch})
+			_, has := disk.Load(holder.Copy{Chain: "a", Epoch: upload.Epoch})
 			return !has
 		})
-		if _, has := runners[first].copies.Load(upload); !has {
+		if _, has := disk.Load(upload); !has {
 			t.Error("the upload is gone")
+		}
+	})
+}
+
+// S38: an upload that the state has heard of gives way to no drain, so the forecast does not say that it may.
+func TestUploadBlocksDrain(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c, node, _, _ := leaveUpload(t)
+		c.WaitFor("both orphans", 2*time.Minute, func() bool {
+			return c.View(1).OrphanCount() == 2 && c.View(2).OrphanCount() == 2
+		})
+		forecast, err := c.Client().DrainForecast(t.Context(), string(c.ID(3-node)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := forecast.Stuck; len(got) != 1 || strings.Contains(got[0].Why, "may replace") {
+			t.Errorf("stuck copies: %+v", got)
 		}
 	})
 }

@@ -128,7 +128,7 @@ func externalTasks(v *fsm.View, node placement.NodeID, now placement.Time) place
 
 // unsavedCopyInTheWay returns a node that takes new copies, but keeps an unsaved one of the chain, or "". That copy
 // blocks the forecast of a drain, but gives way to a real drain without another target. It never gives way while
-// the chain has no live copy.
+// the chain has no live copy, or while its node keeps another orphan of the chain.
 func unsavedCopyInTheWay(v *fsm.View, chain placement.ChainID) (node placement.NodeID) {
 	if c := v.Chain(chain); c == nil || v.LiveCount(c) == 0 {
 		return ""
@@ -136,7 +136,8 @@ func unsavedCopyInTheWay(v *fsm.View, chain placement.ChainID) (node placement.N
 	v.ReportedChains(chain, func(_ placement.ChainID, copies []fsm.UnlistedCopy) bool {
 		for _, x := range copies {
 			n := v.Node(x.Node)
-			if x.Chain == chain && isUnsaved(x) && n != nil && n.Open() {
+			stays := func(y fsm.UnlistedCopy) bool { return y.Node == x.Node && y.Unadopted() && !isUnsaved(y) }
+			if x.Chain == chain && isUnsaved(x) && n != nil && n.Open() && !slices.ContainsFunc(copies, stays) {
 				node = x.Node
 				break
 			}

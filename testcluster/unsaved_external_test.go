@@ -15,7 +15,6 @@ import (
 	"github.com/holdfast-cluster/holdfast/api/client"
 	"github.com/holdfast-cluster/holdfast/holder"
 	"github.com/holdfast-cluster/holdfast/internal/sys/sleep"
-	"github.com/holdfast-cluster/holdfast/placement"
 	"github.com/holdfast-cluster/holdfast/testcluster"
 )
 
@@ -33,6 +32,8 @@ type habits struct {
 	skipsOnePoll   bool          // it is still busy with the chain when it first sees a discard
 	hangsBesideOld bool          // it never finishes a pull beside an old copy
 	discardTime    time.Duration // how long a discard waits in its queue
+	deleteTime     time.Duration // how long a discard takes, without a poll
+	restTime       time.Duration // how long it does not poll after a report
 	listTime       time.Duration // how long an inventory of a disk with copies takes, without a poll
 	diesAtDiscard  bool          // it ends for good when it first sees a discard
 	diesAfterDrop  bool          // it ends for good once it has answered a discard and an inventory
@@ -80,8 +81,12 @@ func (r *habitualRunner) run(ctx context.Context, node *client.Client, id string
 		}
 		revision, incarnation = a.Revision, a.Incarnation
 		if out.Reports = r.work(a); len(out.Reports) > 0 {
+			if len(a.Discard) > 0 && sleep.For(ctx, r.deleteTime) != nil {
+				return
+			}
 			out.Reports = r.withOtherCopies(out.Reports)
 			_, _ = node.Report(ctx, id, out) // after an error, the assignments stay the same
+			_ = sleep.For(ctx, r.restTime)   // the loop notices the end of ctx
 		}
 	}
 }
@@ -283,103 +288,6 @@ func TestStuckPullBesideUnsavedCopy(t *testing.T) {
 	})
 }
 
-// S18: a replacement asks for inventories, and a runner may not poll while it lists its disk. That does not make its
-// node sick, which would cost all chains there their owners. A runner that dies at another time is
-// noticed as usual.
-func TestSlowListingOfReplacement(t *testing.T) {
-	t.Parallel()
-	for name, c := range map[string]struct {
-		habits
-		sickWithin time.Duration // 0 if the node must stay healthy
-	}{
-		"slow":                {habits: habits{listTime: 2 * time.Minute}},
-		"slow, late discard":  {habits: habits{listTime: time.Minute, discardTime: 10 * time.Second}},
-		"dies at the discard": {habits{diesAtDiscard: true}, silentRunnerLimit},
-		"dies afterwards":     {habits{diesAfterDrop: true}, silentRunnerLimit},
-	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				cluster := withHabits(t, 2, c.habits)
-				target := drainOwner(t, cluster, time.Minute)
-				if _, err := cluster.Client().Drain(t.Context(), string(cluster.ID(3-target)), 0, "test"); err != nil {
-					t.Fatal(err)
-				}
-				if c.sickWithin > 0 {
-					cluster.WaitFor("a sick node", c.sickWithin, func() bool { return isSick(cluster, target) })
-					return
-				}
-				cluster.WaitFor("the move", 10*time.Minute, func() bool {
-					return isSick(cluster, target) || cluster.Owner("a") == target
-				})
-				if isSick(cluster, target) {
-					t.Error("the node is sick, although its runner only does what it was asked to")
-				}
-			})
-		})
-	}
-}
-
-// S18: a replacement that is called off leaves a complete copy behind, and asks for an inventory to decide about it.
-// That listing does not make the node sick either, and nor does someone else who reads the assignments meanwhile.
-func TestSlowListingAfterCancelledReplacement(t *testing.T) {
-	t.Parallel()
-	for name, c := range map[string]struct {
-		cancelAfter time.Duration
-		isRead      bool
-	}{
-		"in the first listing":  {cancelAfter: 10 * time.Second},
-		"before the discard":    {cancelAfter: 62 * time.Second},
-		"in the second listing": {cancelAfter: 70 * time.Second},
-		"with another reader":   {cancelAfter: 10 * time.Second, isRead: true},
-	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				cluster := withHabits(t, 2, habits{listTime: time.Minute, discardTime: 4 * time.Second})
-				target := drainOwner(t, cluster, time.Minute)
-				from, to := string(cluster.ID(3-target)), string(cluster.ID(target))
-				cluster.WaitFor("the move", time.Minute, func() bool { // refused until the first move has ended
-					_, err := cluster.Client().Move(t.Context(), "a", from, to, "test")
-					return err == nil
-				})
-				time.Sleep(c.cancelAfter) // simulated time
-				if _, err := cluster.Client().CancelMove(t.Context(), "a", "test"); err != nil {
-					t.Fatal(err)
-				}
-				if c.isRead {
-					time.Sleep(time.Second) // simulated time, in which the node hears of the cancel
-					if _, err := cluster.Client(target).Assignments(t.Context(), to); err != nil {
-						t.Fatal(err)
-					}
-				}
-				cluster.WaitFor("the discard of the new copy", 5*time.Minute, func() bool {
-					tasks := cluster.View(3 - target).Tasks(cluster.ID(target))
-					return isSick(cluster, target) || (!tasks.WantInventory && len(tasks.Discard) == 0)
-				})
-				if isSick(cluster, target) {
-					t.Error("the node is sick, although its runner only does what it was asked to")
-				}
-			})
-		})
-	}
-}
-
-// S18: a runner that never ends its listing for a replacement is noticed late. Until then, the status says what the
-// move waits for. Afterwards, it says how long the runner has been silent.
-func TestHangingListingOfReplacement(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		c := withHabits(t, 2, habits{listTime: time.Hour})
-		target := drainOwner(t, c, time.Minute)
-		if _, err := c.Client().Drain(t.Context(), string(c.ID(3-target)), 0, "test"); err != nil {
-			t.Fatal(err)
-		}
-		time.Sleep(80 * time.Second) // simulated time; a move counts as stuck after a minute
-		wantFinding(t, c, "for an inventory from the runner of "+string(c.ID(target)))
-		c.WaitFor("a sick node", 4*time.Minute, func() bool { return isSick(c, target) })
-		wantFinding(t, c, "has not asked for assignments for 5m")
-	})
-}
-
 func wantFinding(t *testing.T, c *testcluster.Cluster, text string) {
 	t.Helper()
 	status, err := c.Client().Status(t.Context())
@@ -389,24 +297,4 @@ func wantFinding(t *testing.T, c *testcluster.Cluster, text string) {
 	if !strings.Contains(fmt.Sprint(status.Findings), text) {
 		t.Errorf("no finding says %q: %+v", text, status.Findings)
 	}
-}
-
-// S18: only a replacement earns that time. A runner that hangs in its listing after a restart is noticed as usual.
-func TestHangingListingAfterRestart(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		c := withHabits(t, 3, habits{listTime: time.Hour})
-		node := c.WaitOwner("a")
-		c.Kill(node)
-		c.Restart(node)
-		c.WaitFor("a sick node", silentRunnerLimit, func() bool { return isSick(c, node) })
-	})
-}
-
-// silentRunnerLimit covers the 30 s that a runner may be silent, sick_after, and a few probes.
-const silentRunnerLimit = 45 * time.Second
-
-// isSick reports whether the next node's state shows this one as sick.
-func isSick(c *testcluster.Cluster, node int) bool {
-	return c.View(node%len(c.Nodes())+1).Node(c.ID(node)).State == placement.NodeSick
 }

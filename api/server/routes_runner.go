@@ -127,7 +127,8 @@ func (s *Server) getAssignments(ctx context.Context, in *nodeRead) (*api.Assignm
 		return nil, unknownNode(id)
 	}
 	tasks := externalTasks(v, id, s.now(v))
-	if r, ok := runner.(listingRunner); ok && tasks.WantInventory && hasUnfinishedReplacement(v, id) {
+	isReplacing := s.replacing.update(v, id)
+	if r, ok := runner.(listingRunner); ok && tasks.WantInventory && isReplacing {
 		r.AllowListing()
 	}
 	return renderTasks(tasks), nil

@@ -259,6 +259,7 @@ type Server struct {
 	activities  activityCache
 	stories     storyCache
 	counter     floorCounter
+	replacing   replacementTracker
 	started     time.Time
 	page        *ui.Page
 

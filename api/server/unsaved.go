@@ -3,6 +3,7 @@ package server
 import (
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/holdfast-cluster/holdfast/api"
@@ -62,16 +63,27 @@ func waitingCopies(v *fsm.View, node placement.NodeID) map[placement.ChainID]*pl
 	return waiting
 }
 
-// hasUnfinishedReplacement reports whether a node has a waiting copy, or one whose move was called off and that is
-// neither adopted nor discarded yet. The state cannot tell the latter from other undecided copies of an owned chain.
-func hasUnfinishedReplacement(v *fsm.View, node placement.NodeID) bool {
-	found := len(waitingCopies(v, node)) > 0
+// replacementTracker remembers the chains whose new copies on this node replace unsaved ones. Once the old copy is
+// gone and the move is called off, the state cannot tell the new one from other undecided copies, as after a restore.
+type replacementTracker struct {
+	mu     sync.Mutex
+	chains map[placement.ChainID]bool
+}
+
+// update forgets the chains whose copies are decided, and reports whether any others are left.
+func (r *replacementTracker) update(v *fsm.View, node placement.NodeID) (isUnfinished bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	unfinished := map[placement.ChainID]bool{}
 	v.UnlistedCopies(node, func(x fsm.UnlistedCopy) bool {
-		c := v.Chain(x.Chain)
-		found = found || (c != nil && c.Spec.Owned && x.Verdict == fsm.CopyWait && !x.Unadopted())
-		return !found
+		isUndecided := x.Verdict == fsm.CopyWait && !x.Unadopted()
+		if isUndecided && (r.chains[x.Chain] || len(v.ReplacedCopies(node, x.Chain)) > 0) {
+			unfinished[x.Chain] = true
+		}
+		return true
 	})
-	return found
+	r.chains = unfinished
+	return len(unfinished) > 0
 }
 
 // discardsReplacedCopy reports whether the node has been told to delete an unsaved copy that a new one replaces.

@@ -16,7 +16,7 @@ import (
 // So the complete copy waits for an inventory that lists it alone. Only a node that lists both copies gets a discard.
 // A runner that overwrites the old copy may ignore that order, or even take it for one to delete the new copy.
 //
-// No inventory is needed if the report of the new copy also calls the old one ready or lost, as package holder does.
+// No inventory is needed if the report of the new copy also calls the old one ready or gone, as package holder does.
 
 // ReplacedCopies returns the unsaved copies of a chain that a new copy on the node replaces, and must wait for. The new
 // copy counts only once they are gone (docs/internals/rules.md#s38).
@@ -55,7 +55,7 @@ func (t *tx) copiesReplacedBy(c *placement.Chain, h *placement.Holder) []Unliste
 func (t *tx) finishPull(b *placement.Report, c *placement.Chain, h *placement.Holder, size int64) bool {
 	isAlone, isNewlyDiscarded := true, false
 	for _, x := range t.copiesReplacedBy(c, h) {
-		isAlone = isAlone && x.isReportedAs(b, placement.ReportLost)
+		isAlone = isAlone && x.isReportedGone(b)
 		if x.Verdict != CopyDiscard && x.isReportedAs(b, placement.ReportReady) {
 			t.discardCopy(x)
 			isNewlyDiscarded = true
@@ -75,6 +75,13 @@ func (t *tx) finishPull(b *placement.Report, c *placement.Chain, h *placement.Ho
 	t.makeCopyWait(c, h, size)
 	t.ignoreInventoriesBefore(h.Node, t.rev) // an older one would erase the record of the waiting copy
 	return false
+}
+
+// isReportedGone reports whether b says that s has been overwritten, or deleted without an order. The answer to a
+// discard does not count: the runner may have deleted the new copy too.
+func (s UnlistedCopy) isReportedGone(b *placement.Report) bool {
+	isDropped := s.Verdict != CopyDiscard && s.isReportedAs(b, placement.ReportDropped)
+	return isDropped || s.isReportedAs(b, placement.ReportLost)
 }
 
 // isReportedAs reports whether b has an item about s with the given phase.

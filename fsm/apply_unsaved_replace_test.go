@@ -400,6 +400,19 @@ func TestS38OneReportTellsOfBothCopies(t *testing.T) {
 			t.Error("the replaced copy is still listed")
 		}
 	})
+	t.Run("deleted unasked", func(t *testing.T) {
+		r, old, fresh := replacing(t, EndingInterrupted)
+		r.report("a", false, fresh, as(old, placement.ReportDropped))
+		r.replacement(old, false, placement.Ready)
+		r.wantsInventory(false)
+	})
+	t.Run("discarded after the pull", func(t *testing.T) {
+		r, old, fresh := replacing(t, EndingInterrupted)
+		r.report("a", false, old, fresh)
+		r.report("a", false, fresh, as(old, placement.ReportDropped))
+		r.replacement(old, false, placement.Pulling) // the runner may have deleted both copies
+		r.wantsInventory(true)
+	})
 	t.Run("sizes before a slow inventory", func(t *testing.T) {
 		r, old, fresh := replacing(t, EndingInterrupted)
 		r.report("a", false, fresh)

@@ -22,6 +22,8 @@ import (
 type habits struct {
 	inPlace        bool          // a new copy overwrites the old one
 	tidies         bool          // it deletes older copies by itself once the new one is ready
+	dropsOld       bool          // it deletes older copies at the end of a pull, and reports them as dropped
+	reportsSingly  bool          // it sends a report for each item
 	reportsOnce    bool          // it skips a pull that it has reported
 	skipsUnchanged bool          // it skips an answer with the revision of the last one
 	oneTask        bool          // it skips the discards while the chain has a pull
@@ -84,10 +86,20 @@ func (r *habitualRunner) run(ctx context.Context, node *client.Client, id string
 			if len(a.Discard) > 0 && sleep.For(ctx, r.deleteTime) != nil {
 				return
 			}
-			out.Reports = r.withOtherCopies(out.Reports)
-			_, _ = node.Report(ctx, id, out) // after an error, the assignments stay the same
-			_ = sleep.For(ctx, r.restTime)   // the loop notices the end of ctx
+			r.report(ctx, node, id, out)
+			_ = sleep.For(ctx, r.restTime) // the loop notices the end of ctx
 		}
+	}
+}
+
+func (r *habitualRunner) report(ctx context.Context, node *client.Client, id string, out api.Reports) {
+	items := r.withOtherCopies(out.Reports)
+	size := len(items)
+	if r.reportsSingly {
+		size = 1
+	}
+	for out.Reports = range slices.Chunk(items, size) {
+		_, _ = node.Report(ctx, id, out) // after an error, the assignments stay the same
 	}
 }
 
@@ -126,6 +138,11 @@ func (r *habitualRunner) work(a *api.Assignments) (reports []api.Report) {
 		case task.Phase == "pulling" && (!r.reportsOnce || task.Epoch != r.reported):
 			r.pull(task)
 			reports = append(reports, api.Report{Chain: "a", Epoch: task.Epoch, Phase: "ready"})
+			for _, epoch := range r.epochs() {
+				if r.dropsOld && epoch != task.Epoch {
+					drop(epoch)
+				}
+			}
 		}
 	}
 	if r.ignoresDiscard || (r.oneTask && len(reports) > 0) {
@@ -215,6 +232,8 @@ func TestExternalRunnerReplacesUnsavedCopy(t *testing.T) {
 		"one task at a time": {habits: habits{oneTask: true}},
 		"in place":           {habits: habits{inPlace: true, ignoresDiscard: true, reportsOnce: true, skipsUnchanged: true}},
 		"in place, by chain": {habits: habits{inPlace: true, dropsAnyEpoch: true}},
+		"drops the old copy": {habits: habits{dropsOld: true, listTime: time.Hour}},
+		"drops it later":     {habits: habits{dropsOld: true, reportsSingly: true}},
 		"busy":               {habits{skipsOnePoll: true}, 2 * time.Second},
 		"slow":               {habits{discardTime: time.Minute}, 62 * time.Second},
 		"tidies":             {habits{tidies: true, ignoresDiscard: true}, 7 * time.Second},

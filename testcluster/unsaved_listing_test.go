@@ -25,6 +25,7 @@ func TestSlowListingOfReplacement(t *testing.T) {
 	}{
 		"slow":                {habits: habits{listTime: 2 * time.Minute}},
 		"slow, late discard":  {habits: habits{listTime: time.Minute, discardTime: 10 * time.Second}},
+		"slow, early drop":    {habits: habits{listTime: time.Minute, dropsOld: true, reportsSingly: true}},
 		"dies at the discard": {habits{diesAtDiscard: true}, silentRunnerLimit},
 		"dies afterwards":     {habits{diesAfterDrop: true}, silentRunnerLimit},
 	} {
@@ -59,10 +60,12 @@ func TestSlowListingAfterCancelledReplacement(t *testing.T) {
 		cancelAfter time.Duration
 		isRead      bool
 		isDisowned  bool
+		dropsEarly  bool
 		deleteTime  time.Duration
 		restTime    time.Duration
 	}{
 		"before the next poll":  {cancelAfter: 28 * time.Second, restTime: 20 * time.Second},
+		"after an early drop":   {cancelAfter: 28 * time.Second, restTime: 20 * time.Second, dropsEarly: true},
 		"in the first listing":  {cancelAfter: 10 * time.Second},
 		"before the discard":    {cancelAfter: 62 * time.Second},
 		"during the discard":    {cancelAfter: 70 * time.Second, deleteTime: 20 * time.Second},
@@ -74,6 +77,7 @@ func TestSlowListingAfterCancelledReplacement(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				cluster := withHabits(t, 2, habits{
 					listTime: time.Minute, discardTime: 4 * time.Second, deleteTime: c.deleteTime, restTime: c.restTime,
+					dropsOld: c.dropsEarly, reportsSingly: c.dropsEarly,
 				})
 				target := drainOwner(t, cluster, time.Minute)
 				spec := api.Spec{Desired: new(1), Owned: new(!c.isDisowned)}

@@ -63,27 +63,30 @@ func waitingCopies(v *fsm.View, node placement.NodeID) map[placement.ChainID]*pl
 	return waiting
 }
 
-// replacementTracker remembers the chains whose new copies on this node replace unsaved ones. Once the old copy is
-// gone and the move is called off, the state cannot tell the new one from other undecided copies, as after a restore.
+// replacementTracker remembers the chains of which this node keeps unsaved copies, until the copies that replace them
+// are decided. Once the old copy is gone and the move is called off, the state cannot tell the new one from other
+// undecided copies, as after a restore.
 type replacementTracker struct {
 	mu     sync.Mutex
 	chains map[placement.ChainID]bool
 }
 
-// update forgets the chains whose copies are decided, and reports whether any others are left.
+// update reports whether a copy that replaces an unsaved one is undecided. It must be called for every poll, because
+// a runner may delete the old copy before the first poll that follows its pull.
 func (r *replacementTracker) update(v *fsm.View, node placement.NodeID) (isUnfinished bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	unfinished := map[placement.ChainID]bool{}
+	chains := map[placement.ChainID]bool{}
 	v.UnlistedCopies(node, func(x fsm.UnlistedCopy) bool {
 		isUndecided := x.Verdict == fsm.CopyWait && !x.Unadopted()
-		if isUndecided && (r.chains[x.Chain] || len(v.ReplacedCopies(node, x.Chain)) > 0) {
-			unfinished[x.Chain] = true
+		if len(v.ReplacedCopies(node, x.Chain)) > 0 || (isUndecided && r.chains[x.Chain]) {
+			chains[x.Chain] = true
+			isUnfinished = isUnfinished || isUndecided
 		}
 		return true
 	})
-	r.chains = unfinished
-	return len(unfinished) > 0
+	r.chains = chains
+	return isUnfinished
 }
 
 // discardsReplacedCopy reports whether the node has been told to delete an unsaved copy that a new one replaces.

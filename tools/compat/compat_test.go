@@ -84,6 +84,21 @@ type edit struct {
 	report         string // the start of a line that must be reported; "" = it is compatible
 }
 
+// showsInProgram matches the reports that need a build of the edited tree.
+var showsInProgram = regexp.MustCompile(`^(command|flag|route|parameter|metric|json GET|json POST) `)
+
+func (e edit) apply(t *testing.T, dir string) {
+	t.Helper()
+	name := filepath.Join(dir, e.file)
+	text, err := os.ReadFile(name)
+	if !strings.Contains(string(text), e.old) {
+		t.Fatalf("%s does not contain %q: %v", e.file, e.old, err)
+	}
+	if err := os.WriteFile(name, []byte(strings.Replace(string(text), e.old, e.new, 1)), 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
 // editsOf010 breaks each kind of promise of 0.1.0.
 func editsOf010() []edit {
 	return []edit{
@@ -118,7 +133,10 @@ func editsOf020() []edit {
 	return []edit{
 		{"worker/worker.go", ") ReportLoad(", ") reportLoad(", "go worker.(*Worker).ReportLoad: removed"},
 		{"cmd/holdfast/agentflags.go", `"adapter", ""`, `"harmless", ""`, "flag holdfast agent --adapter: gone"},
-		{"api/sync.go", `json:"wait_ms"`, `json:"harmless"`, "json POST /v1/pools/{pool}/sync request .wait_ms: gone"},
+		{
+			"api/server/sync.go", "body: api.SyncRequest{}", "body: api.Act{}",
+			"json POST /v1/pools/{pool}/sync request .wait_ms: gone",
+		},
 		{"api/adapter.go", `json:"promote"`, `json:"harmless"`, "json api.Step .promote: gone"},
 		{"api/server/poolstatus.go", "_pool_workers", "_harmless", "metric holdfast_pool_workers: gone"},
 		{"cmd/holdfast/pool.go", `"worker_list"`, `"harmless"`, "output of poolShowCommand .worker_list: gone"},
@@ -180,18 +198,7 @@ func editsOf050() []edit {
 // findsBreaks breaks a copy of the release once for each kind of promise. The check must report each
 // break, and none of the new names, which are all "harmless".
 func findsBreaks(t *testing.T, commit string, released *surface, r release) {
-	dir := releasedSource(t, commit)
-	for _, e := range r.edits {
-		name := filepath.Join(dir, e.file)
-		text, err := os.ReadFile(name)
-		if !strings.Contains(string(text), e.old) {
-			t.Fatalf("%s does not contain %q: %v", e.file, e.old, err)
-		}
-		if err := os.WriteFile(name, []byte(strings.Replace(string(text), e.old, e.new, 1)), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	list := breaks(released, mustRead(t, dir, r.flags))
+	list := breaks(released, mustRead(t, releasedSource(t, commit), r.flags, r.edits...))
 	for _, e := range r.edits {
 		if e.report != "" && !slices.ContainsFunc(list, func(line string) bool { return strings.HasPrefix(line, e.report) }) {
 			t.Errorf("not reported: %s", e.report)
@@ -232,10 +239,25 @@ func releasedSource(t *testing.T, commit string) string {
 	return dir
 }
 
-func mustRead(t *testing.T, dir string, flags []string) *surface {
+// mustRead returns the surface of the tree in dir, after some edits. Those that the source shows are made after the
+// build, because one edit of a basic package would compile nearly all packages again.
+func mustRead(t *testing.T, dir string, flags []string, edits ...edit) *surface {
 	t.Helper()
-	s, err := read(t.Context(), dir, t.TempDir(), flags)
-	if err != nil {
+	s := &surface{facts: facts{}}
+	for _, e := range edits {
+		if showsInProgram.MatchString(e.report) {
+			e.apply(t, dir)
+		}
+	}
+	if err := s.addProgram(t.Context(), dir, t.TempDir(), flags); err != nil {
+		t.Fatal(err)
+	}
+	for _, e := range edits {
+		if !showsInProgram.MatchString(e.report) {
+			e.apply(t, dir)
+		}
+	}
+	if err := s.addSource(t.Context(), dir); err != nil {
 		t.Fatal(err)
 	}
 	return s

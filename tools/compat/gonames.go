@@ -3,9 +3,12 @@ package compat
 import (
 	"context"
 	"errors"
+	"go/ast"
 	"go/constant"
+	"go/parser"
 	"go/token"
 	"go/types"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -23,9 +26,20 @@ func rising() []string {
 }
 
 // load type-checks the packages of the tree in dir.
-func load(ctx context.Context, dir string, flags []string) ([]*packages.Package, error) {
+func load(ctx context.Context, dir string) ([]*packages.Package, error) {
+	root, err := filepath.Abs(dir)
+	if err != nil {
+		return nil, err
+	}
 	all, err := packages.Load(&packages.Config{
-		Context: ctx, Dir: dir, Env: buildEnv(), BuildFlags: flags,
+		Context: ctx, Dir: root, Env: buildEnv(), BuildFlags: buildFlags(),
+		ParseFile: func(files *token.FileSet, name string, text []byte) (*ast.File, error) {
+			file, err := parser.ParseFile(files, name, text, parser.SkipObjectResolution)
+			if err == nil && !strings.HasPrefix(name, root+string(filepath.Separator)) {
+				removeBodies(file)
+			}
+			return file, err
+		},
 		// Without NeedDeps, the go command would compile the whole tree, also what its program does not use.
 		Mode: packages.NeedName | packages.NeedImports | packages.NeedDeps |
 			packages.NeedTypes | packages.NeedSyntax | packages.NeedTypesInfo,
@@ -37,6 +51,16 @@ func load(ctx context.Context, dir string, flags []string) ([]*packages.Package,
 		}
 	}
 	return all, err
+}
+
+// removeBodies leaves only the declarations of a dependency's file, which are much faster to type-check. That causes
+// errors in the dependency, such as unused imports, but does not change its types.
+func removeBodies(file *ast.File) {
+	for _, declaration := range file.Decls {
+		if function, ok := declaration.(*ast.FuncDecl); ok {
+			function.Body = nil
+		}
+	}
 }
 
 // public returns the packages that other modules can import.

@@ -38,23 +38,28 @@ type surface struct {
 	facts    facts
 }
 
-// read builds the tree in dir with flags, and runs a node of it. It writes only to the directory scratch.
-func read(ctx context.Context, dir, scratch string, flags []string) (*surface, error) {
+// addProgram builds the tree in dir with flags, and adds what its program and a node of it offer. It writes only to
+// the directory scratch.
+func (s *surface) addProgram(ctx context.Context, dir, scratch string, flags []string) error {
 	bin, err := buildProbed(ctx, dir, scratch, flags)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	s := &surface{facts: facts{}}
-	if s.packages, err = load(ctx, dir, flags); err != nil {
-		return nil, err
+	if err := s.facts.addCommands(ctx, bin); err != nil {
+		return err
+	}
+	return s.facts.addNode(ctx, bin, scratch)
+}
+
+// addSource adds what the source of the tree in dir shows. It compiles nothing.
+func (s *surface) addSource(ctx context.Context, dir string) (err error) {
+	if s.packages, err = load(ctx, dir); err != nil {
+		return err
 	}
 	s.facts.addJSONTypes(s.packages)
 	s.facts.addProtocols(s.packages)
 	s.facts.addVariables(s.packages)
-	if err := s.facts.addCommands(ctx, bin); err != nil {
-		return nil, err
-	}
-	return s, s.facts.addNode(ctx, bin, scratch)
+	return nil
 }
 
 // breaks describes what programs lose if present replaces released, one line for each thing.

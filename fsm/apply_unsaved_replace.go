@@ -77,8 +77,8 @@ func (t *tx) finishPull(b *placement.Report, c *placement.Chain, h *placement.Ho
 	return false
 }
 
-// isReportedGone reports whether b says that s has been overwritten, or deleted without an order. The answer to a
-// discard does not count: the runner may have deleted the new copy too.
+// isReportedGone reports whether b says that s has been overwritten, or deleted unasked. A discard that is answered
+// after the new copy's item does not count, because the runner may then have deleted that copy too.
 func (s UnlistedCopy) isReportedGone(b *placement.Report) bool {
 	isDropped := s.Verdict != CopyDiscard && s.isReportedAs(b, placement.ReportDropped)
 	return isDropped || s.isReportedAs(b, placement.ReportLost)
